@@ -3,7 +3,7 @@ import { RestorePoints } from '../../repository/restorePoints.ts';
 import { type Connection, requireRepository } from '../native/connection.ts';
 import type { RestateConnection } from '../restate/connection.ts';
 import { requireBackups } from '../restate/connection.ts';
-import { withUnlistedClusters } from '../restate/moments/lineage.ts';
+import { withUnlistedClusters } from '../restate/moments/unlisted.ts';
 import type { Standby } from '../restate/standby/context.ts';
 
 /** A cluster of any engine, discriminated by `engine`. */

@@ -11,6 +11,7 @@ import type { Drivers } from '../clusters/drivers.ts';
 import type { Alarms } from '../common/follow/alarms.ts';
 import type { Cluster } from '../native/cluster.ts';
 import type { RestateContext } from '../restate/context.ts';
+import { withUnlistedClusters } from '../restate/moments/unlisted.ts';
 
 /** Whether a restore has given the cluster of `before` the id in `after`. It may still be running. */
 export async function isRestored(
@@ -30,10 +31,8 @@ export async function isRestored(
 }
 
 /** A copy records no origin, so a follower never switches to one. */
-async function hasReplaced(
-  { backups, fingerprint }: RestateContext,
-  former: bigint | undefined,
-): Promise<boolean> {
+async function hasReplaced(context: RestateContext, former: bigint | undefined): Promise<boolean> {
+  const { backups, fingerprint } = withUnlistedClusters(context);
   if (backups === undefined || fingerprint === undefined) return false;
   for await (const ancestor of listLineage(backups.repository, fingerprint))
     if (ancestor.fingerprint === former) return true;

@@ -6,6 +6,7 @@ import { findStagingCopy } from '../../engines/assess/restate/moves.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { findHalfRestored } from '../../engines/restate/load/claim.ts';
+import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/observe/backedUp.ts';
 import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
@@ -32,7 +33,8 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly stuck?: StuckCluster | undefined;
 }
 
-export async function observeForEmptying(context: RestateConnection): Promise<EmptyingState> {
+export async function observeForEmptying(connection: RestateConnection): Promise<EmptyingState> {
+  const context = withUnlistedClusters(connection);
   const backedUp = await readBackedUp(context);
   if (backedUp === undefined)
     throw refusal('E_CONFIG', {

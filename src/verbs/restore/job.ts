@@ -14,9 +14,9 @@ import type { RestateConnection } from '../../engines/restate/connection.ts';
 import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
 import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
 import { prefersVolumes } from '../../engines/restate/load/target.ts';
-import { withUnlistedClusters } from '../../engines/restate/moments/lineage.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { assertNotReplaced, followSuccessor } from '../../engines/restate/moments/successor.ts';
+import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
 import type { App } from '../app.ts';
 
 interface RestateJob {

@@ -16,6 +16,7 @@ import { CHAINS, EPOCH_PREFIX, type Problem, SCHEMA } from '../../../core/restat
 import { observeLostMajority } from '../../restate/archive/lostMajority.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { listDeployments } from '../../restate/format/services.ts';
+import { withReachableClusters } from '../../restate/moments/unlisted.ts';
 import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
 import { findMomentBeforeRollback } from '../../restate/observe/rollback.ts';
@@ -40,8 +41,9 @@ export async function assessOnce(
   copyOf?: bigint,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
   const reads = given.backups && new WatchedReads(given.backups.repository, String(given.fingerprint ?? ''));
-  const context =
-    reads && given.backups ? { ...given, backups: given.backups.withRepository(reads.view) } : given;
+  const context = withReachableClusters(
+    reads && given.backups ? { ...given, backups: given.backups.withRepository(reads.view) } : given,
+  );
   const { cluster, clock } = context;
   const { repository } = context.backups ?? {};
   const [observation, snapshotRepository, settings] = await Promise.all([

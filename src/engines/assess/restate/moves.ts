@@ -17,7 +17,7 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import type { RestateContext } from '../../restate/context.ts';
 import { decodedOrUndefined, decodePartitionTable } from '../../restate/format/decode.ts';
 import { findHalfRestored } from '../../restate/load/claim.ts';
-import { readUnlisted, wasSeededAsStandby } from '../../restate/moments/unlisted.ts';
+import { readUnlisted, wasSeededAsStandby, withUnlistedClusters } from '../../restate/moments/unlisted.ts';
 import { orUnreadable, readNewestRegisters } from '../../restate/observe/backedUp.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
@@ -117,9 +117,10 @@ export async function findArchivedPredecessor(
 
 /** The configuration of a staging copy names production. Returns the copy's fingerprint if the nodes are such a copy. */
 export async function findStagingCopy(
-  { fingerprint, backups, partitionSnapshots: destination }: RestateContext,
+  context: RestateContext,
   { nodes }: Pick<RestateObservation, 'nodes'>,
 ): Promise<bigint | undefined> {
+  const { fingerprint, backups, partitionSnapshots: destination } = withUnlistedClusters(context);
   const [own, ...others] = new Set(nodes.flatMap((node) => cachedNodes(node)?.fingerprint ?? []));
   if (destination === undefined || own === undefined || own === (fingerprint ?? own) || others.length > 0)
     return undefined;

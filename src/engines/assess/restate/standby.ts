@@ -12,7 +12,7 @@ import { readOrigin } from '../../../repository/restate/bases/origins.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { decodeChains, decodedOrUndefined } from '../../restate/format/decode.ts';
 import { decodeOwner } from '../../restate/format/partitionSnapshots.ts';
-import { wasSeededAsStandby, withUnlistedOrigins } from '../../restate/moments/unlisted.ts';
+import { wasSeededAsStandby, withUnlistedClusters } from '../../restate/moments/unlisted.ts';
 import { orUnreadable } from '../../restate/observe/backedUp.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
@@ -65,9 +65,10 @@ export async function findStandby(
  * Nodes that restart without a majority know no chains. Their snapshot destination still shows what they are.
  */
 async function isRestartingStandby(
-  { partitionSnapshots: destination, backups, fingerprint }: RestateContext,
+  context: RestateContext,
   nodes: readonly NodeEvidence[],
 ): Promise<boolean> {
+  const { partitionSnapshots: destination, backups, fingerprint } = withUnlistedClusters(context);
   const hasStore = nodes.some(
     ({ answer }) =>
       answer.kind === 'answered' && ['MEMBER', 'STARTING_UP'].includes(answer.ident.metadataServer ?? ''),
@@ -78,7 +79,7 @@ async function isRestartingStandby(
     const owner = latest && decodeOwner(latest);
     if (!owner || owner === fingerprint || !(await wasSeededAsStandby(destination, owner))) return false;
     // A promotion records an origin.
-    return (await readOrigin(withUnlistedOrigins(backups.repository, destination), owner)) === undefined;
+    return (await readOrigin(backups.repository, owner)) === undefined;
   });
   return value;
 }

@@ -1,4 +1,3 @@
-import { ignorePortError } from '../../../core/errors.ts';
 import { listVersions } from '../../../core/registerSet.ts';
 import { findUnreadable } from '../../../repository/checks/content.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
@@ -15,7 +14,6 @@ import { readRetention } from '../../../repository/retentionPolicy.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { digestInKey } from '../../../repository/signed/names.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
-import { withMethods } from '../../../system/ports.ts';
 import type { BackupsListResult, BackupsVerifyResult } from '../../common/backupReports.ts';
 import { findRelatedClusters, findUntrustedBackups } from '../../common/relatedClusters.ts';
 import type { BranchReport } from '../../common/restateReports.ts';
@@ -24,7 +22,7 @@ import type { RestateConnection } from '../connection.ts';
 import { requireBackups } from '../connection.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { theOnlyCluster } from '../moments/lineage.ts';
-import { withUnlistedOrigins } from '../moments/unlisted.ts';
+import { withReachableClusters } from '../moments/unlisted.ts';
 
 export interface BranchListing {
   readonly fingerprint: bigint;
@@ -33,17 +31,9 @@ export interface BranchListing {
   readonly problems: readonly ArchiveProblem[];
 }
 
-/**
- * For commands that only read. A restore with read-only keys leaves its origin in the snapshot destination
- * until the next backup. That destination may be lost, so a failure to read it is ignored.
- */
+/** For commands that only read. */
 export function openBranches(connection: RestateConnection): BackedUpRestate {
-  const deps = requireBackups(connection);
-  const { partitionSnapshots: destination } = connection;
-  if (destination === undefined) return deps;
-  const optional = withMethods(destination, { get: (key) => ignorePortError(() => destination.get(key)) });
-  const repository = withUnlistedOrigins(deps.backups.repository, optional);
-  return { ...deps, backups: withMethods(deps.backups, { repository }) };
+  return withReachableClusters(requireBackups(connection));
 }
 
 /**

@@ -4,21 +4,11 @@ import { type Ancestor, listLineage } from '../../../repository/restate/bases/or
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import { pickPoint } from '../../../repository/restorePoints.ts';
-import { withMethods } from '../../../system/ports.ts';
 import type { RestateConnection } from '../connection.ts';
 import { requireBackups } from '../connection.ts';
 import { openRestatePoints } from './points.ts';
-import { withUnlistedOrigins } from './unlisted.ts';
 
 /** Finds the branch: the cluster, among those that restores have replaced, that has a moment. */
-
-/** Lets a restore find the earlier backups of a cluster that was itself restored with read-only keys. */
-export function withUnlistedClusters(connection: RestateConnection): RestateConnection {
-  const { backups, partitionSnapshots } = connection;
-  if (backups === undefined || partitionSnapshots === undefined) return connection;
-  const repository = withUnlistedOrigins(backups.repository, partitionSnapshots);
-  return { ...connection, backups: withMethods(backups, { repository }) };
-}
 
 export async function theOnlyCluster(backups: SetBackups): Promise<bigint> {
   const [only, ...others] = await backups.clusters();

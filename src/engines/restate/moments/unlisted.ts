@@ -1,9 +1,11 @@
 import { z } from 'zod';
 import { decodeJson } from '../../../core/codec/chain.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { readOrigin, writeOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion, writePromotion } from '../../../repository/restate/bases/promotions.ts';
 import { withMethods } from '../../../system/ports.ts';
+import type { RestateContext } from '../context.ts';
 
 /**
  * A restored cluster is *unlisted* if the repository knows nothing of it: it is a copy, or it was restored
@@ -71,8 +73,32 @@ export async function publishOrigins(destination: Repository, repository: Reposi
   }
 }
 
-/** A view of the repository that also has the origins that are still waiting in the destination. */
-export function withUnlistedOrigins(repository: Repository, destination: Repository): Repository {
+type Stores = Pick<RestateContext, 'backups' | 'partitionSnapshots'>;
+
+/** Lets every reader of the backups see the origins that are still waiting in the destination. */
+export function withUnlistedClusters<T extends Stores>(context: T): T {
+  return withOriginsFrom(context, context.partitionSnapshots);
+}
+
+/** The same view for reports, which must work after the loss of the destination. They try it until it fails. */
+export function withReachableClusters<T extends Stores>(context: T): T {
+  const { partitionSnapshots: destination } = context;
+  if (destination === undefined) return context;
+  let hasFailed = false;
+  return withOriginsFrom(context, {
+    async get(key) {
+      const found = hasFailed ? undefined : await attempt(() => destination.get(key));
+      if (!isPortError(found)) return found;
+      hasFailed = true;
+      return undefined;
+    },
+  });
+}
+
+function withOriginsFrom<T extends Stores>(context: T, destination: Pick<Repository, 'get'> | undefined): T {
+  const { backups } = context;
+  if (backups === undefined || destination === undefined) return context;
+  const { repository } = backups;
   // An origin never changes, and a restore follows the origins many times. An absent one may still appear.
   const origins = new Map<string, Uint8Array>();
   const getOrigin = async (key: string): Promise<Uint8Array | undefined> => {
@@ -80,7 +106,8 @@ export function withUnlistedOrigins(repository: Repository, destination: Reposit
     if (bytes !== undefined) origins.set(key, bytes);
     return bytes ?? (await destination.get(key));
   };
-  return withMethods(repository, {
+  const view = withMethods(repository, {
     get: (key) => (ORIGIN_KEY.test(key) ? getOrigin(key) : repository.get(key)),
   });
+  return { ...context, backups: withMethods(backups, { repository: view }) };
 }

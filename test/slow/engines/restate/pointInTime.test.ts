@@ -1,4 +1,4 @@
-import { readFile, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { openS3Repository } from '../../../../src/repository/backends/s3/s3.ts';
@@ -42,7 +42,10 @@ describeWith('s3', 'with the records archived in a bucket', () => {
     cleanUps.push(() => production.down());
     const { cli, bank } = production;
     const { cluster, repository, partitionSnapshots } = await readConfig(production);
-    const follower = new DataFollowerProcess(cli.file('vlog-dr.yaml'));
+    // The follower has its own configuration, as it would on another machine.
+    const followed = cli.file('follower.yaml');
+    await copyFile(cli.file('vlog-dr.yaml'), followed);
+    const follower = new DataFollowerProcess(followed);
     cleanUps.push(() => follower.stop('SIGKILL'));
     const listBackups = async () => JSON.parse((await cli.run(['backups', 'list', '--json'])).stdout);
     const isRestorable = async (at: number): Promise<boolean> => {
@@ -90,7 +93,6 @@ describeWith('s3', 'with the records archived in a bucket', () => {
       ({ state }) => `http://127.0.0.1:${state.restate?.counters.port}`,
     );
     const mappings = ['', '/v2'].flatMap((path) => ['--map-deployment', `${from}${path}=${to}${path}`]);
-    await follower.stop();
     await cli.must(0, 'sandbox', 'kill', ...production.names);
     const effects = await recordEffects(production, async () => {
       const { stdout } = await staging.cli.must(0, ...restore, '--as-copy', ...mappings);
@@ -113,9 +115,19 @@ describeWith('s3', 'with the records archived in a bucket', () => {
     expect(restored).toMatchObject({ at, configUpdated: true, backedUp: false });
     await production.check({ restorePoint: { at, until } });
 
-    // The first backup with keys that can write links the new cluster to the earlier moments.
-    await changeConfig(production, { repository });
-    await cli.run(['backup', '--data']);
+    const listCodes = async (): Promise<string[]> =>
+      JSON.parse((await cli.run(['assess', '--json'])).stdout).findings.map(({ code }) => code);
+    expect(await listCodes()).toContain('ARCHIVE_MISSING');
+    const { cluster: replacement } = await readConfig(production);
+    await changeConfig(production, { cluster, repository });
+    expect(await listCodes()).toEqual(['CLUSTER_REPLACED']);
+    expect((await cli.must(3, 'empty-nodes', '--json')).stdout).toContain('was restored from this one');
+
+    // The follower's first backup links the new cluster to the earlier moments.
+    await changeConfig(production, { cluster: replacement });
+    await copyFile(cli.file('vlog-dr.yaml'), followed);
+    await eventually('the first moment of the new cluster', () => isRestorable(until));
+    await follower.stop();
     await changeConfig(production, { partitionSnapshots: undefined, snapshotCache: undefined });
     const tested = await cli.must(
       0,
