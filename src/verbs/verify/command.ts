@@ -3,7 +3,7 @@ import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { largest, sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { attempt, usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { logId } from '../../core/ids.ts';
 import { type ClusterNode, EPOCH_PREFIX } from '../../core/restate/values.ts';
@@ -115,17 +115,27 @@ export async function verifyRestate(request: RestateVerifyRequest): Promise<Veri
   const assessment = await assessRestate(request);
   // If the metadata store is lost, which is already a finding, the nodes' caches show where the records
   // belong.
-  const { set: known } = decodeSet('store', 'the store', (await readRegisters(cluster)).set);
+  const readKnown = async () => decodeSet('store', 'the store', (await readRegisters(cluster)).set).set;
+  const before = await readKnown();
+  const tails = await TaskPool.each(
+    [...(before.chains?.logs.keys() ?? [])],
+    LOGS_AT_A_TIME,
+    async (logId) => ({
+      logId,
+      tail: await attempt(() => cluster.findTail(logId)),
+    }),
+  );
+  const after = await readKnown();
+  const known = after.chains === undefined ? before : after;
   const nodes = located(known.nodes?.nodes ?? [], assessment);
   const replicas = ((await cluster.replicas()) ?? []).filter(({ broken }) => broken === undefined);
   const findApplied = (logId: number): bigint =>
     replicas.flatMap((one) => (one.partitionId === logId ? one.appliedLsn : [])).reduce(largest, 0n);
   // A probe seals a log and briefly delays its calls, so logs are probed one at a time.
-  const logs = await TaskPool.each(
-    [...(known.chains?.logs ?? [])],
-    probe ? 1 : LOGS_AT_A_TIME,
-    ([logId, segments]) => verifyLog({ cluster, logId, segments, nodes, applied: findApplied(logId), probe }),
-  );
+  const logs = await TaskPool.each(tails, probe ? 1 : LOGS_AT_A_TIME, ({ logId, tail }) => {
+    const segments = known.chains?.logs.get(logId) ?? [];
+    return verifyLog({ cluster, logId, tail, segments, nodes, applied: findApplied(logId), probe });
+  });
   const problems = heaviestFirst([
     // Backups are not read here. `assess` reports on them.
     ...problemsIn(assessment.findings.filter(({ code }) => !code.startsWith('BACKUP_'))),

@@ -1,7 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { ascending } from '../../../core/compare.ts';
-import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
 import { logId as asLogId } from '../../../core/ids.ts';
 import { containsCommitQuorum } from '../../../core/quorum.ts';
 import type { DigestRange } from '../../../core/restate/evidence.ts';
@@ -15,6 +15,8 @@ import { extendLike } from '../registers/extend.ts';
 interface LogRequest {
   readonly cluster: RestateCluster;
   readonly logId: number;
+  /** Must be found before the segments are read. Otherwise it could lie in a later segment than the last one. */
+  readonly tail: { readonly lsn: bigint } | PortError;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LocatedNode[];
   /** The last LSN that a working replica of the log's partition has applied, or 0. */
@@ -26,13 +28,12 @@ export async function verifyLog(request: LogRequest) {
   const { cluster, logId: id, segments, nodes } = request;
   const logId = asLogId(String(id));
   const problems: VerifyProblem[] = [];
-  const orProblem = async <T>(kind: VerifyProblem['kind'], what: string, ask: () => Promise<T>) => {
-    const answer = await attempt(ask);
+  const orProblem = <T>(kind: VerifyProblem['kind'], what: string, answer: T | PortError): T | undefined => {
     if (!isPortError(answer)) return answer;
     problems.push({ weighs: 'risk', kind, logId, message: `${what}: ${answer.message}.`, next: null });
     return undefined;
   };
-  const tail = await orProblem('no tail', `Cannot find the tail of log ${id}`, () => cluster.findTail(id));
+  const tail = orProblem('no tail', `Cannot find the tail of log ${id}`, request.tail);
   const checked: RecordCheck[] = [];
   for (const [index, segment] of segments.entries()) {
     const end = segments[index + 1]?.base ?? tail?.lsn;
@@ -43,14 +44,11 @@ export async function verifyLog(request: LogRequest) {
     problems.push(...own.map((one) => ({ ...one, logId })));
   }
   const last = lastReplicated(segments);
-  if (request.probe && last !== undefined)
-    await orProblem('no new segment', `Cannot add a new segment to log ${id}`, () =>
-      extendLike(cluster, {
-        logId: id,
-        last,
-        nodes: nodes.filter(({ address }) => address !== undefined).map(({ node }) => node),
-      }),
-    );
+  if (request.probe && last !== undefined) {
+    const reachable = nodes.filter(({ address }) => address !== undefined).map(({ node }) => node);
+    const extended = await attempt(() => extendLike(cluster, { logId: id, last, nodes: reachable }));
+    orProblem('no new segment', `Cannot add a new segment to log ${id}`, extended);
+  }
   return { segments: checked, problems };
 }
 

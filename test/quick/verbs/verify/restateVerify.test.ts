@@ -1,12 +1,19 @@
 import { describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { PortError } from '../../../../src/core/errors.ts';
+import { CHAINS } from '../../../../src/core/restate/values.ts';
 import { verificationSchema } from '../../../../src/core/verification.ts';
 import type { NodeControl, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
+import { encodeChains } from '../../../../src/engines/restate/format/encode.ts';
 import { findShortLoglets } from '../../../../src/engines/restate/observe/shortLoglets.ts';
 import { verifyRestate } from '../../../../src/verbs/verify/command.ts';
-import { node, segment } from '../../../support/restate/evidence.ts';
-import { exists, type Standing, standingCluster } from '../../../support/restate/standingCluster.ts';
+import { node, REPLICATION, segment } from '../../../support/restate/evidence.ts';
+import {
+  exists,
+  registersOfThree,
+  type Standing,
+  standingCluster,
+} from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 const processControl = { controlledBy: 'operator', locations: [] } as unknown as NodeControl;
@@ -63,6 +70,18 @@ describe('verify of records 1 to 9 with {node: 2} on three nodes', () => {
     const digest = () =>
       Promise.reject(new PortError('unavailable', { subject: 'digest', message: 'too late' }));
     expect(await verify({ held, tail }, { digest })).toMatchObject({ verdict: 'risk' });
+  });
+
+  test('does not look for the records of a new segment in the loglet before it', async () => {
+    const held = { 1: [exists(1n, 9n)], 2: [exists(1n, 9n)], 3: [] };
+    const registers = new Map(registersOfThree());
+    const findTail = async () => {
+      const logs = new Map([[0, [segment(0, 0, 1n), segment(0, 1, tail)]]]);
+      const bytes = encodeChains({ version: 8, logs, defaultReplication: REPLICATION });
+      registers.set(CHAINS, { version: 8, bytes });
+      return { state: 'open' as const, lsn: tail + 3n };
+    };
+    expect(await verify({ held, tail, registers }, { findTail })).toMatchObject({ missing: [], thin: [] });
   });
 
   test('does not report trimmed records as missing', async () => {
