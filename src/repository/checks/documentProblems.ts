@@ -1,7 +1,9 @@
 import { TaskPool } from '../../system/concurrency.ts';
+import { loadConfig, type SavedConfig } from '../identity.ts';
 import type { ArchiveLocation } from '../native/location.ts';
 import { listRecords, readOrigin } from '../native/origins.ts';
-import { lists } from '../repository.ts';
+import { configPrefix } from '../native/snapshots/format.ts';
+import { listed, lists, type Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import type { ObjectProblem } from './problem.ts';
 
@@ -28,4 +30,20 @@ export async function findDamagedDocuments({
     problems.push({ key: record.key, state: 'damaged', problem });
   }
   return problems;
+}
+
+export function findDamagedConfig(location: ArchiveLocation): Promise<ObjectProblem[]> {
+  return checkConfigs(location.repository, configPrefix(location.clusterId), () => loadConfig(location));
+}
+
+/** Reports the saved configurations if `load` finds none of them intact. A damaged one is never replaced. */
+export async function checkConfigs(
+  repository: Repository,
+  prefix: string,
+  load: () => Promise<SavedConfig | undefined>,
+): Promise<ObjectProblem[]> {
+  const [key] = await listed(repository, prefix, (one) => one);
+  if (key === undefined || (await load()) !== undefined) return [];
+  const problem = 'No saved configuration of the cluster is intact. `vlog-dr backup` saves a new one.';
+  return [{ key, state: 'damaged', problem }];
 }

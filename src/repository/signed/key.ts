@@ -12,8 +12,8 @@ import { sha256 } from '../../core/canonical.ts';
 
 /**
  * A signature has 106 characters: a short MAC that only the private key can compute, then the Ed25519
- * signature. A machine with the private key checks the MAC, which is a hundred times faster; this matters
- * because a repository has many names. Other machines check the Ed25519 signature.
+ * signature. A machine with the private key checks only the MAC of a name, which is a hundred times faster;
+ * this matters because a repository has many names. Other machines check the Ed25519 signature.
  */
 const MAC_BYTES = 15;
 const MAC_LENGTH = 20;
@@ -46,6 +46,11 @@ export class PublicKey {
     return (
       bytes.toString('base64url') === text && verify(null, Buffer.from(mac + statement), this.#key, bytes)
     );
+  }
+
+  /** Checks every character of the signature, so that all machines agree on whether it is damaged. */
+  hasSignedInFull(statement: string, signature: string): boolean {
+    return this.hasSigned(statement, signature);
   }
 }
 
@@ -93,6 +98,10 @@ export class PrivateKey extends PublicKey {
     if (signature.length !== SIGNATURE_LENGTH) return false;
     const mac = Buffer.from(signature.slice(0, MAC_LENGTH));
     return mac.length === MAC_LENGTH && timingSafeEqual(mac, Buffer.from(this.#mac(statement)));
+  }
+
+  override hasSignedInFull(statement: string, signature: string): boolean {
+    return this.hasSigned(statement, signature) && this.sign(statement) === signature;
   }
 
   #mac(statement: string): string {

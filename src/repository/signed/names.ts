@@ -60,7 +60,7 @@ export function opened(key: string, { name, signer, sha256: digest }: Held, byte
   if (end < 0 || !closing.startsWith(LINE) || !closing.endsWith('\n')) throw changed(key);
   const content = bytes.subarray(0, end);
   const signature = closing.slice(LINE.length, -1);
-  if (signer?.hasSigned(contentStatement(key, content), signature) === false) throw changed(key);
+  if (signer?.hasSignedInFull(contentStatement(key, content), signature) === false) throw changed(key);
   return content;
 }
 

@@ -20,7 +20,7 @@ import {
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
-import { findDamagedDocuments } from '../../repository/checks/documentProblems.ts';
+import { findDamagedConfig, findDamagedDocuments } from '../../repository/checks/documentProblems.ts';
 import { reportDamage } from '../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
@@ -77,6 +77,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
   const problems = [
     ...(await TaskPool.each(ids, 1, (clusterId) => findDamagedDocuments({ repository, clusterId }))).flat(),
+    ...(await findDamagedConfig(requireRepository(connection).archive)),
     ...(await findUntrustedBackups(repository, () =>
       listEarlierClusters(repository, connection.cluster.clusterId),
     )),

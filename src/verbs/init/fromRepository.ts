@@ -86,8 +86,8 @@ async function draftFromBackup(
       message: `${access.url} holds no readable configuration for cluster ${cluster.id}. No file was written.`,
       hint:
         'For a signed repository, pass its key (`--repo-key`); for an encrypted one, also pass the ' +
-        'identity (`--repo-identity`). Otherwise describe the servers with `--address` or `--new`, ' +
-        'and pass `--repository` instead of `--from-repository`.',
+        'identity (`--repo-identity`). If the configuration is damaged or was never saved, describe the ' +
+        'servers with `--address` or `--new`, and pass `--repository` instead of `--from-repository`.',
     });
   const { clusterName, fingerprint, nodes: all } = cluster.nodes;
   const nodes = all.map(({ name, address }) => ({ name, address: address.replace(/\/+$/, '') }));

@@ -43,6 +43,20 @@ test('allows reading and listing, but not writing, with only the public key', as
   expect(await reader.probe()).toMatchObject({ createIfAbsent: false });
 });
 
+test('rejects a change to any byte of an object, with the private key as with the public one', async () => {
+  const below = new MemoryRepository();
+  const writer = new SignedRepository(below, { trusted: [own], own });
+  await writer.putIfAbsent('a/b/c.json', bytes('{}'));
+  const [name] = await collect(below.list('a/'));
+  const stored = await below.get(name);
+  const flip = (at: number) => stored.map((byte, index) => (index === at ? byte ^ 1 : byte));
+  for (const at of stored.keys()) {
+    await below.put(name, flip(at));
+    for (const reader of [writer, new SignedRepository(below, { trusted: [publicHalf(own)] })])
+      await expect(reader.get('a/b/c.json'), `byte ${at}`).rejects.toMatchObject({ failure: 'corrupt' });
+  }
+});
+
 test('allows a retained object of a revoked key to be deleted and written again', async () => {
   const below = new MemoryRepository();
   await new SignedRepository(below, { trusted: [other], own: other }).putIfAbsent('a/b/c.json', bytes('1'));

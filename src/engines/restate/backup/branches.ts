@@ -1,5 +1,6 @@
 import { listVersions } from '../../../core/registerSet.ts';
 import { findUnreadable } from '../../../repository/checks/content.ts';
+import { checkConfigs } from '../../../repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import { findOnlyTip, listFamily } from '../../../repository/restate/bases/branches.ts';
@@ -23,6 +24,7 @@ import { requireBackups } from '../connection.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { theOnlyCluster } from '../moments/lineage.ts';
 import { withReachableClusters } from '../moments/unlisted.ts';
+import { configPrefix, loadRestateConfig } from './savedConfig.ts';
 
 export interface BranchListing {
   readonly fingerprint: bigint;
@@ -85,19 +87,22 @@ export async function verifyBranch(
   const verdict = await verifyArchive(archive, isDeep);
   // The retention may leave an earlier branch without any restorable moment.
   const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
-  const untrusted =
-    report.state === 'current'
-      ? await findUntrustedBackups(
-          backups.repository,
-          async () => (await findRelatedClusters([backups.repository], String(fingerprint))).clusters,
-        )
-      : [];
+  const ofCurrent = report.state === 'current' ? await checkCurrent(backups, fingerprint) : [];
   return {
     ...report,
     registerSets: refs.length,
     restorable: [...verdict.restorable],
-    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive, ...untrusted].map(toProblemReport),
+    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive, ...ofCurrent].map(toProblemReport),
   };
+}
+
+async function checkCurrent({ repository }: SetBackups, fingerprint: bigint): Promise<ArchiveProblem[]> {
+  const load = () => loadRestateConfig(repository, fingerprint);
+  const listRelated = async () => (await findRelatedClusters([repository], String(fingerprint))).clusters;
+  return [
+    ...(await checkConfigs(repository, configPrefix(fingerprint), load)),
+    ...(await findUntrustedBackups(repository, listRelated)),
+  ];
 }
 
 /**

@@ -24,6 +24,8 @@ export interface BackedUp {
   readonly ends: readonly BackedUpEnd[];
   /** The latest moment for which the repository has snapshots and records. Absent if it has only metadata. */
   readonly dataUntil?: number;
+  /** Set if the data is that of an earlier cluster, because this restored one has none of its own yet. */
+  readonly dataOf?: bigint;
   /** The latest time at which the backups show the cluster running. */
   readonly lastSeenAt?: number;
 }
@@ -65,32 +67,42 @@ export async function summarizeBackups(backups: SetBackups, fingerprint: bigint)
     readData(backups, fingerprint),
     readPointEnds(backups, fingerprint),
   ]);
-  // A restored cluster that has no base of its own yet is restored from the data of the cluster that it
-  // replaced.
-  let { until } = own;
-  if (until === undefined)
-    for await (const ancestor of listLineage(repository, fingerprint))
-      if (ancestor.fingerprint !== fingerprint)
-        until ??= (await readData(backups, ancestor.fingerprint)).until;
+  const data =
+    own.until === undefined ? await findEarlierData(backups, fingerprint) : { dataUntil: own.until };
   const lastSeenAt = Math.max(own.until ?? 0, refs.at(-1)?.takenAt ?? 0);
   return {
     fingerprint,
     repository: repository.url,
     ...(registers && { registers }),
     ends: [...own.ends, ...pointEnds, ...(registers ? listImpliedEnds(registers) : [])],
-    ...(until !== undefined && { dataUntil: until }),
+    ...data,
     ...(lastSeenAt > 0 && { lastSeenAt }),
   };
+}
+
+/** A restored cluster that has no base of its own yet is restored from the data of the cluster that it replaced. */
+async function findEarlierData(
+  backups: SetBackups,
+  newest: bigint,
+): Promise<Pick<BackedUp, 'dataUntil' | 'dataOf'>> {
+  for await (const { fingerprint } of listLineage(backups.repository, newest)) {
+    const until = fingerprint === newest ? undefined : (await readData(backups, fingerprint)).until;
+    if (until !== undefined) return { dataUntil: until, dataOf: fingerprint };
+  }
+  return {};
 }
 
 /** Lists the clusters in a repository that no restore has replaced. */
 export async function listCurrentClusters(backups: SetBackups): Promise<SetOwner[]> {
   const all = await backups.clusters();
   const origins = await Promise.all(all.map((fingerprint) => readOrigin(backups.repository, fingerprint)));
+  const replaced = origins.flatMap((origin) => (origin === undefined ? [] : BigInt(origin.replaces)));
+  // A cluster that was never backed up may stand between two that were.
+  const hasGap = replaced.some((one) => !all.includes(one));
   const named = await Promise.all(
     all.map(async (fingerprint) => {
-      const wasRestored = origins.some((origin) => origin?.replaces === String(fingerprint));
-      if (wasRestored && (await findSuccession(backups, fingerprint)).current !== fingerprint) return [];
+      const mayBeReplaced = hasGap || replaced.includes(fingerprint);
+      if (mayBeReplaced && (await findSuccession(backups, fingerprint)).current !== fingerprint) return [];
       const name = (await readNewestRegisters(backups, fingerprint))?.nodes?.clusterName;
       return name === undefined ? [] : [{ fingerprint, name }];
     }),

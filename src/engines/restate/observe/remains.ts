@@ -138,8 +138,11 @@ async function identifyOther(
 ): Promise<Pick<OtherCluster, 'fingerprint' | 'mayHaveWork' | 'isInUse' | 'restoredAt'>> {
   const head = { fingerprint, mayHaveWork };
   if (backups === undefined) return { ...head, isInUse: false };
-  for await (const { replaces, since } of listLineage(backups.repository, fingerprint))
-    if (replaces === backedUp.fingerprint) return { ...head, isInUse: true, restoredAt: since };
+  let restoredAt: number | undefined;
+  for await (const { replaces, since } of listLineage(backups.repository, fingerprint)) {
+    restoredAt ??= since;
+    if (replaces === backedUp.fingerprint) return { ...head, isInUse: true, restoredAt };
+  }
   // Backups alone prove nothing, because a follower without a configured fingerprint backs up any cluster.
   return { ...head, isInUse: mayHaveWork && (await backups.list(fingerprint)).length > 0 };
 }

@@ -2,9 +2,11 @@ import { describe, expect, test } from 'vitest';
 import { compareWithBackups } from '../../../../src/core/restate/rebuild/backedUp.ts';
 import { rebuildSet } from '../../../../src/core/restate/rebuild/rebuildSet.ts';
 import { CHAINS } from '../../../../src/core/restate/values.ts';
+import { momentText } from '../../../../src/core/text.ts';
 import { assessRestate } from '../../../../src/engines/assess/restate/assess.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
+import { listCurrentClusters } from '../../../../src/engines/restate/observe/backedUp.ts';
 import { writeOrigin } from '../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import type { EmptyNodesPlan } from '../../../../src/verbs/empty-nodes/draft.ts';
@@ -173,6 +175,37 @@ describe('assess does not report a total loss', () => {
     const { codes, text } = await assess(await depsFor(provisioned(), await withRestoredSuccessor()));
     expect(codes).not.toContain('CLUSTER_LOST');
     expect(text).toContain(`set \`cluster.fingerprint\` to "${NEW_FINGERPRINT}"`);
+  });
+});
+
+describe('when a restored cluster was never backed up', () => {
+  const BETWEEN = 55n;
+  const link = ({ repository }: SetBackups, fingerprint: bigint, replaces: bigint, restoredAt: number) =>
+    writeOrigin(repository, {
+      fingerprint: String(fingerprint),
+      replaces: String(replaces),
+      source: { fingerprint: String(FINGERPRINT), at: BACKED_UP_AT },
+      restoredAt,
+    });
+
+  test('assess says that its loss leaves only the data of the cluster before it', async () => {
+    const backups = await backUpLab();
+    await link(backups, BETWEEN, FINGERPRINT, BACKED_UP_AT + 1);
+    const deps = await depsFor(waitingNodes(EMPTY), backups);
+    const { text } = await assess({ ...deps, fingerprint: BETWEEN });
+    expect(text).toContain(`No records of cluster ${BETWEEN} were backed up`);
+    expect(text).toContain(`has the data of cluster ${FINGERPRINT} up to`);
+  });
+
+  test('the cluster after it replaces the one before it, from the time of its own restore', async () => {
+    const backups = await backUpLab();
+    await link(backups, BETWEEN, FINGERPRINT, BACKED_UP_AT + 1);
+    await link(backups, NEW_FINGERPRINT, BETWEEN, BACKED_UP_AT + 60_000);
+    const owner = { name: 'lab', fingerprint: NEW_FINGERPRINT };
+    await backups.write(owner, clusterRegisters(NEW_FINGERPRINT), 'store');
+    expect(await listCurrentClusters(backups)).toEqual([owner]);
+    const { text } = await assess(await depsFor(provisioned(), backups));
+    expect(text).toContain(`restored from this one at ${momentText(BACKED_UP_AT + 60_000)}`);
   });
 });
 

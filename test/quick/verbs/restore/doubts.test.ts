@@ -8,12 +8,16 @@ import { verifyData } from '../../../../src/engines/native/backup/verifyBackups.
 import { previewLatest } from '../../../../src/engines/native/load/choosePoint.ts';
 import { warnOfStaleKey } from '../../../../src/engines/native/load/doubts.ts';
 import { prepareRestoredBackup } from '../../../../src/engines/native/load/recordRestore.ts';
-import { findDamagedDocuments } from '../../../../src/repository/checks/documentProblems.ts';
+import {
+  findDamagedConfig,
+  findDamagedDocuments,
+} from '../../../../src/repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../../src/repository/checks/knownDamage.ts';
 import { reportDamage } from '../../../../src/repository/checks/reportDamage.ts';
 import { reportArchive } from '../../../../src/repository/native/moments/check.ts';
 import { indexKey } from '../../../../src/repository/native/moments/format.ts';
 import { pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
+import { configPrefix } from '../../../../src/repository/native/snapshots/format.ts';
 import { updateRetention } from '../../../../src/repository/retentionPolicy.ts';
 import { ageKeys, newIdentity } from '../../../../src/repository/signed/age.ts';
 import { EncryptedRepository } from '../../../../src/repository/signed/encryptedRepository.ts';
@@ -490,6 +494,20 @@ test('a verification finds the damaged document of an older restore point', asyn
   const [{ key }] = await site.open().points.list();
   await site.rot(key);
   expect(await findDamagedDocuments(site.open().archive)).toMatchObject([{ key }]);
+});
+
+test('a verification finds that no saved configuration is readable, until a backup saves one', async () => {
+  const site = await RestoredSite.start();
+  const { archive, cluster } = site.open();
+  const { snapshots } = cluster;
+  await snapshots.saveConfig('cluster: {}');
+  expect(await findDamagedConfig(archive)).toEqual([]);
+  for (const key of await toArray(archive.repository.list(configPrefix(archive.clusterId))))
+    await site.rot(key);
+  expect(await findDamagedConfig(archive)).toMatchObject([{ state: 'damaged' }]);
+  await site.world.clock.sleep(1);
+  await snapshots.saveConfig('cluster: {}');
+  expect(await findDamagedConfig(archive)).toEqual([]);
 });
 
 test('a machine that lacks an identity records no damage', async () => {

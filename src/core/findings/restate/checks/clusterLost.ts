@@ -31,6 +31,8 @@ interface StoredCluster {
   readonly repository: string;
   /** The latest restorable moment. Absent if the repository has only metadata. */
   readonly dataUntil?: number;
+  /** Set if that moment belongs to an earlier cluster. */
+  readonly dataOf?: bigint;
 }
 
 /** Revises the findings by what remains on the nodes. `isConfigured`: the configuration has a fingerprint. */
@@ -53,10 +55,13 @@ export function withRemains(
     kind !== 'marked' &&
       unheard.length > 0 &&
       `${listed(unheard)} did not answer, and may still hold records.`,
+    backedUp.dataOf !== undefined &&
+      `No records of cluster ${backedUp.fingerprint} were backed up, so a restore loses all the work that it has ` +
+        'done since it was itself restored.',
     backedUp.dataUntil === undefined
       ? `The repository has only the metadata of cluster ${backedUp.fingerprint}, not its records. ` +
           'Look for the old disks, or for copies of the volumes and a restore point.'
-      : `The repository has the data of cluster ${backedUp.fingerprint} up to ` +
+      : `The repository has the data of cluster ${backedUp.dataOf ?? backedUp.fingerprint} up to ` +
           `${momentText(backedUp.dataUntil)}; the plan of the restore verifies it. ` +
           'If the old disks are gone, restore it.',
     !backedUp.isConfigured && `Set \`cluster.fingerprint\` to "${backedUp.fingerprint}".`,
@@ -180,7 +185,7 @@ export function reportRestoredElsewhere(restored: string, minutes: number): Find
 /** Adds the advice to restore an earlier cluster of the same name, right after the critical findings. */
 export function withPredecessor(
   findings: readonly Finding[],
-  { fingerprint, dataUntil, repository }: Required<StoredCluster>,
+  { fingerprint, dataUntil, repository }: StoredCluster & { readonly dataUntil: number },
 ): Finding[] {
   const source = ['--from-repository', repository, '--cluster-id', String(fingerprint)];
   const next = nextCommand('init', ...source, '--out', 'recovered.yaml');

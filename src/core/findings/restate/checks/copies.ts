@@ -228,7 +228,7 @@ const memberEmptied: Check<RestateState> = ({ emptiedMembers }) => {
     message:
       `${listed(nodes)} ${inflect(nodes.length, 'lacks', 'lack')} old records of ` +
       `${inflect(loglets.length, 'loglet')} ${listed(loglets)}, and some of them have too few copies. ` +
-      'This happens when a node with a fixed id returns without its data. The command restores the copies.',
+      'This happens when a node with a fixed id returns without its data. `vlog-dr repair` restores the copies.',
     playbook: 'restate-fewer-copies',
     next: REPAIR,
   };
