@@ -7,7 +7,7 @@ import { assertBest, drawMoment } from './checks.ts';
 import { checkRestore } from './oracle.ts';
 import { saveSurvivors } from './processes.ts';
 import { last } from './truth.ts';
-import type { World } from './world.ts';
+import type { Process, World } from './world.ts';
 import { Violation } from './world.ts';
 
 /** Deletes an object of the repository, or overwrites it. */

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { readCommittedOffsets } from '../../../../src/engines/restate/client/kafka.ts';
+import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import { StandbyFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import {
   readItems,
@@ -24,7 +24,7 @@ test('a failover pauses the subscriptions, and delivers the events that only pro
   await shop.stopFollowing();
   await send(0, 'a2', 'b2');
   await awaitDelivery();
-  await eventually('the commits', async () => (await readCommittedOffsets(group)).at(0)?.offset === 4n);
+  await eventually('the commits', async () => (await readKafkaState(group)).committed.at(0)?.offset === 4n);
   await shop.crash();
   await send(0, 'a3');
 
