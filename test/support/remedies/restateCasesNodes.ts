@@ -80,6 +80,8 @@ export const LOST_ZONE: RestateCase = {
           `playbook run ${playbook} --answers ${lab.file('answers.yaml')} --yes`,
         );
         expect(stderr).toMatch(/The surviving nodes added [1-9]\d* records/);
+        // The last payments may have been only on the lost nodes, so nothing must wait for them.
+        await lab.sandbox.check(lab.allowance);
         await lab.awaitServing();
       },
     ],
@@ -245,7 +247,7 @@ export const NODE_CASES: readonly RestateCase[] = [
     accident: 'a node restarts with a wrong address of the metadata store',
     codes: ['SERVER_WAITING'],
     nodes: 3,
-    hasMetadataNode: true,
+    hasMetadataNodes: true,
     cause: async (lab) => {
       const [port] = await freePorts(1);
       await restartWithStoreAt(lab, port);

@@ -70,7 +70,7 @@ export const STANDBY_CASES: readonly RestateCase[] = [
     },
     tasks: [
       [
-        /use the configuration of the promoted cluster/i,
+        /use the configuration of that cluster/,
         async (lab) => {
           lab.config = lab.west.config;
         },

@@ -21,8 +21,8 @@ export interface RestateCase extends RemedyCase<RestateLab> {
   readonly nodes?: number;
   /** With `etcd`, that is the metadata store. With `s3`, the nodes keep partition snapshots in a bucket. */
   readonly programs?: readonly ('etcd' | 'etcdctl' | 's3')[];
-  /** Runs the built-in store on a node of its own. */
-  readonly hasMetadataNode?: boolean;
+  /** Runs the built-in store on three nodes of its own. */
+  readonly hasMetadataNodes?: boolean;
   /** Adds a standby that has caught up, and gives the operator its configuration. It needs `s3`. */
   readonly hasStandby?: boolean;
 }
@@ -243,7 +243,7 @@ async function startSites({
   nodes = 1,
   programs = [],
   hasStandby,
-  hasMetadataNode,
+  hasMetadataNodes,
 }: RestateCase): Promise<{ sandbox: RestateSandbox; west?: Site }> {
   if (hasStandby) {
     const sites = await upTwoSites(nodes);
@@ -253,7 +253,7 @@ async function startSites({
   }
   onTestFinished(() => void vi.unstubAllEnvs());
   const metaStore = programs.includes('etcd') ? 'etcd' : 'builtin';
-  const flags = hasMetadataNode ? ['--metadata-nodes', '1'] : [];
+  const flags = hasMetadataNodes ? ['--metadata-nodes', '3'] : [];
   const sandbox = programs.includes('s3')
     ? await upWithSnapshots({ inBucket: false, metaStore, nodes })
     : await RestateSandbox.up(
