@@ -108,8 +108,7 @@ class Walk {
    *   - The tail on a write quorum of the answering nodes omits records whose write quorum included a lost
    *     node.
    *
-   * If the chosen tail is too high, the log gains records that were never acknowledged. Partitions then see
-   * some records of later segments that they have already applied.
+   * If the chosen tail is too high, all later records get wrong LSNs; see `calculatedEnds.ts`.
    */
   #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
     const { told, reachable, highest } = bounds;
@@ -156,13 +155,14 @@ class Walk {
    * Guesses the sequencer of a loglet, and prefers a node that is no longer running. Any stopped node will
    * do, because the loglet is then sealed before it is written again. A live node would keep writing, and
    * log-servers that know another sequencer would refuse its writes. Besides, a live node would have reported
-   * a loglet that it had created.
+   * a loglet that it had created. If all nodes are running, the guess is an earlier generation of one.
    */
   #guessedSequencer(): NodeIncarnation {
     const { nodes, answering, living } = this.#evidence;
     const ended = nodes.filter(({ id }) => !living.has(id));
     const node = [...ended, ...nodes].find(({ id }) => answering.has(id)) ?? ended[0] ?? nodes[0];
-    return { id: node?.id ?? 1, generation: node?.generation ?? 1 };
+    const { id = 1, generation = 1 } = node ?? {};
+    return { id, generation: living.has(id) ? Math.max(1, generation - 1) : generation };
   }
 
   /** A register does not keep fully trimmed segments, except for the last one. */

@@ -10,6 +10,7 @@ import {
   type PartitionTable,
   type Replication,
 } from '../values.ts';
+import { withholdsPartitions } from './calculatedEnds.ts';
 import { countPartitions, equalRanges } from './provisioning.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import { asCopy, asEpoch, asMade, isLive, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
@@ -19,10 +20,14 @@ export function rebuildTable(
   evidence: SetEvidence,
   logs: readonly RebuiltLog[],
 ): { readonly table: PartitionTable; readonly register: RebuiltRegister } {
-  const copy = newestCopy(PARTITIONS, evidence.sets);
+  const sets = evidence.sets.filter(({ table }) => !withholdsPartitions(table));
+  const copy = newestCopy(PARTITIONS, sets);
   const known = copy?.set.table;
   if (copy !== undefined && known !== undefined) {
-    if (isLive(evidence, PARTITIONS, copy)) return { table: known, register: asCopy(PARTITIONS, copy) };
+    // A placeholder may have the same version as the table that it stands for.
+    const isWithheld = sets.length < evidence.sets.length;
+    if (!isWithheld && isLive(evidence, PARTITIONS, copy))
+      return { table: known, register: asCopy(PARTITIONS, copy) };
     const content = { kind: 'table' as const, base: copy.value, table: known };
     return { table: known, register: asMade(evidence, { key: PARTITIONS, content, from: copy.set.name }) };
   }

@@ -29,7 +29,7 @@ import {
   findArchivedPredecessor,
   findSealedProduction,
   findStagingCopy,
-  findUnfinishedRestore,
+  findUnfinishedRecovery,
 } from './moves.ts';
 import { assessNodes } from './nodes.ts';
 import { assessArchive, assessBackup } from './repository.ts';
@@ -53,7 +53,7 @@ export async function assessOnce(
   ]);
   const { evidence, store } = observation;
   const notServing =
-    (await findUnfinishedRestore(context, observation)) ??
+    (await findUnfinishedRecovery(context, observation)) ??
     (await findStandby(context, observation.nodes)) ??
     (await findSealedProduction(context, observation));
   if (notServing !== undefined)

@@ -1,21 +1,23 @@
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
 import { reportUnfinishedRestore } from '../../../core/findings/restate/checks/clusterLost.ts';
+import { reportUnfinishedRebuild } from '../../../core/findings/restate/checks/metaStore.ts';
 import {
   reportReplacement,
   reportSealedProduction,
   reportUnfinishedReplacement,
 } from '../../../core/findings/restate/checks/standby.ts';
 import type { RestateState } from '../../../core/findings/restate/clusterState.ts';
+import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import { hasHadFollower, isFollowed } from '../../../core/restate/restore/history.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { isStopped } from '../../../core/restate/standby/standby.ts';
-import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
+import { CHAINS, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { RestateContext } from '../../restate/context.ts';
-import { decodedOrUndefined, decodePartitionTable } from '../../restate/format/decode.ts';
+import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../../restate/format/decode.ts';
 import { findHalfRestored } from '../../restate/load/claim.ts';
 import { readUnlisted, wasSeededAsStandby, withUnlistedClusters } from '../../restate/moments/unlisted.ts';
 import { orUnreadable, readNewestRegisters } from '../../restate/observe/backedUp.ts';
@@ -27,16 +29,20 @@ import { readMark } from '../../restate/standby/switchoverMark.ts';
 /** Finds out how a restore or a move between sites has affected a cluster that is not a standby. */
 
 /**
- * Returns the only finding of nodes that a restore is filling. The other checks would take them for a cluster
- * that was provisioned by accident, or for a finished restore with sealed logs.
+ * Returns the only finding of nodes whose partitions a restore or a rebuild has not yet started. The other checks
+ * would take them for a cluster that was provisioned by accident, or for one whose recovery has finished.
  */
-export async function findUnfinishedRestore(
-  { cluster, backups }: RestateContext,
+export async function findUnfinishedRecovery(
+  { cluster, backups, fingerprint: configured }: RestateContext,
   { store }: RestateObservation,
 ): Promise<Finding[] | undefined> {
   const table = decodedOrUndefined(store.registers.get(PARTITIONS), decodePartitionTable);
-  const fingerprint = table?.partitions.length === 0 ? await findHalfRestored(cluster) : undefined;
-  if (fingerprint === undefined) return undefined;
+  if (!withholdsPartitions(table)) return undefined;
+  const fingerprint = await findHalfRestored(cluster);
+  if (fingerprint === undefined) {
+    const own = decodedOrUndefined(store.registers.get(NODES), decodeNodes)?.fingerprint;
+    return own === (configured ?? own) ? [reportUnfinishedRebuild()] : undefined;
+  }
   const { value: origin } = await orUnreadable(
     async () => backups && readOrigin(backups.repository, fingerprint),
   );

@@ -84,7 +84,7 @@ async function isRestartingStandby(
   return value;
 }
 
-/** Describes a cluster that does not serve its logs: a standby, a sealed production or an unfinished restore. */
+/** Describes a cluster that does not serve its logs: a standby, a sealed production or an unfinished recovery. */
 export function describeStandby(
   { name, cluster, clock }: RestateContext,
   { nodes, store }: RestateObservation,

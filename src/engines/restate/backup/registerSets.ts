@@ -2,13 +2,14 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
-import { CHAINS, NODES } from '../../../core/restate/values.ts';
+import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
+import { CHAINS, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { idOf, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import type { RegistersBackup } from '../../common/restateReports.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
-import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { decodeChains, decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
 import { mergeNewest, outdatedStore } from '../registers/cached.ts';
 
 /**
@@ -58,7 +59,15 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
       effect: NOTHING_WRITTEN,
       hint: 'Run `vlog-dr assess` to see which data survives and what to do next.',
     });
-  return { ...owned(set, expected), ...from };
+  const taken = owned(set, expected);
+  // Such a backup would hide the real chains and partitions from the next recovery.
+  if (withholdsPartitions(decodedOrUndefined(set.get(PARTITIONS), decodePartitionTable)))
+    throw new DrError('E_METASTORE_UNAVAILABLE', {
+      message: 'The cluster has no partitions, because a recovery has not finished.',
+      effect: NOTHING_WRITTEN,
+      hint: 'Run `vlog-dr assess` to see what to do next.',
+    });
+  return { ...taken, ...from };
 }
 
 /**

@@ -15,7 +15,7 @@ import { extendLike } from '../registers/extend.ts';
 interface LogRequest {
   readonly cluster: RestateCluster;
   readonly logId: number;
-  /** Must be found before the segments are read. Otherwise it could lie in a later segment than the last one. */
+  /** Must be found before the segments are read. Otherwise it could belong to a later segment than the last one. */
   readonly tail: { readonly lsn: bigint } | PortError;
   readonly segments: readonly Segment[];
   readonly nodes: readonly LocatedNode[];

@@ -131,6 +131,8 @@ export async function replaceAll(
     const { action, before = null } = plan.registers.find((one) => one.key === key) ?? {};
     if (action !== 'write') continue;
     const epoch = epochIn(key, value);
+    // A placeholder that an interrupted run has left is not written again.
+    if (value.version === before) continue;
     let put = await store.compareAndSet(key, before ?? undefined, value);
     // Leader elections continue meanwhile, and each one writes an epoch. The later of two epochs wins,
     // regardless of who wrote it.
@@ -173,12 +175,12 @@ export async function awaitJoined(input: SavedSet, wanted = chainsVersion(input.
   );
 }
 
-/** Writes the saved registers, except the one with the key `postponed`. */
+/** Writes the values that `select` derives from the saved registers. */
 export async function writeSaved(
   { keep, keptAs, plan, cluster, clock }: SavedSet,
-  postponed: string | undefined,
+  select: (saved: RegisterSet) => RegisterSet,
 ): Promise<void> {
-  const saved = new Map([...(await keep.load(keptAs))].filter(([key]) => key !== postponed));
+  const saved = select(await keep.load(keptAs));
   const values = isProvisioned(plan) ? await withCurrentAddresses(cluster, plan, saved) : saved;
   await replaceEpochsOfNodes(cluster, { plan, values, clock });
   await fillStore(cluster.registers, { plan, values, clock });

@@ -21,6 +21,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
 import { type Step, StepResult, type Steps } from '../../../runs/step.ts';
 import { silentReporter } from '../../../system/ports.ts';
+import { calculatedEndsSteps, checksEnds } from './calculatedEnds.ts';
 import type { SavedInput } from './replan.ts';
 import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
 import { type NewEtcd, type RegistersPlan, savedStepSchema } from './schema.ts';
@@ -92,7 +93,9 @@ function inPlaceSteps(
       // seal that held the log. If the lost nodes were already disabled, the partition could repair that
       // loglet and read past the log's new end.
       postponed: () => (wasInspected() ? NODES : undefined),
+      withholdsPartitions: () => checksEnds(plan, saved),
     }),
+    ...calculatedEndsSteps(plan, saved),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),
     givesUpNodes(plan) && {
       name: 'disable the lost nodes',

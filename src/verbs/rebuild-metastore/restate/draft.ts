@@ -6,6 +6,7 @@ import { logletName } from '../../../core/restate/logs/loglets.ts';
 import { findHeldLogs } from '../../../core/restate/nodes/inspection.ts';
 import { compareRecoveries } from '../../../core/restate/nodes/lostMajority.ts';
 import { compareWithBackups } from '../../../core/restate/rebuild/backedUp.ts';
+import { listCalculatedEnds, withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/rebuild/giveUp.ts';
 import type { PlannedRegister } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuild/rebuildSet.ts';
@@ -80,6 +81,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
       : isGiven(risk, consent, rebuilt.nodes),
   );
   const guessed = guessedSequencers(rebuilt.logs);
+  const ends = canCheckEnds(input, registers) ? listCalculatedEnds(rebuilt.logs) : [];
   const { kind, state, detail } = observation.store;
   const body: Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions' | 'decision' | 'problems'> = {
     schemaVersion: 1,
@@ -96,6 +98,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     logs: rebuilt.logs.map((log) => describeLog(log, registers)),
     nodes: planNodes(observation, rebuilt),
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
+    ...(ends.length > 0 && { calculatedEnds: ends.map(logletName) }),
     ...planExtraSteps(rebuilt, observation),
     ...(repositoryAhead && { repositoryAhead }),
     ...(archivedUntil !== undefined && { restoreAdvised: { archivedUntil } }),
@@ -148,6 +151,20 @@ function planExtraSteps(
     ...(releasesHeldLogs(observation) && { releasesHeldLogs: true }),
     ...(frozenElections.length > 0 && { frozenElections }),
   };
+}
+
+/** The ends can be corrected only while no partition runs, and only by a plan that keeps every record. */
+function canCheckEnds(
+  { observation, newEtcd }: RegistersPlanInput,
+  registers: readonly PlannedRegister[],
+): boolean {
+  const { stated, sets } = observation.evidence;
+  if (stated.lost !== undefined || newEtcd !== undefined) return false;
+  if (withholdsPartitions(sets.find(({ source }) => source === 'store')?.table)) return true;
+  return (
+    registers.every(({ before }) => before === null) &&
+    sets.every(({ table, source }) => source === 'backup' || table === undefined)
+  );
 }
 
 function releasesHeldLogs({ evidence: { stated, sets } }: RestateObservation): boolean {

@@ -64,6 +64,11 @@ export const registersPlanSchema = z.strictObject({
    */
   guessedSequencers: z.array(z.string()).min(1).exactOptional(),
   /**
+   * Loglets whose end no register states. Their records are read after the nodes have joined, and the partitions start
+   * only when the ends have been corrected.
+   */
+  calculatedEnds: z.array(z.string()).min(1).exactOptional(),
+  /**
    * The default features, which are written as a guess. They are compared with stored invocations afterwards.
    */
   guessedFeatures: z.array(z.string()).exactOptional(),

@@ -1,8 +1,10 @@
 import { DrError } from '../../../core/errors.ts';
+import type { RegisterSet } from '../../../core/registerSet.ts';
 import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { listOf, plural } from '../../../core/text.ts';
 import { awaitWaiting } from '../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep, startNodeStep } from '../../../engines/restate/nodes/steps.ts';
+import { withPlaceholders } from '../../../engines/restate/registers/calculatedEnds.ts';
 import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import type { Draft } from '../../../plans/plan.ts';
@@ -73,6 +75,8 @@ interface FillOptions {
   readonly describeFillers?: string | undefined;
   /** The key of a register that a later step writes. */
   readonly postponed?: () => string | undefined;
+  /** Whether placeholders are written for the chains and the partition table. */
+  readonly withholdsPartitions?: () => boolean;
   readonly isInspection?: true;
 }
 
@@ -117,7 +121,7 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
         name: `fill${suffix}`,
         summary: options.summary ?? options.describe,
         describe: retrying || options.describe,
-        run: (input) => writeSaved(now(input), options.postponed?.()),
+        run: (input) => writeSaved(now(input), (values) => selectValues(values, options)),
         onError: (error) => {
           if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === ATTEMPTS)
             throw error;
@@ -130,6 +134,11 @@ export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions)
     ifNeeded(() => conflicts > index, summarized(false, attempt(index + 2))),
   );
   return [...attempt(1), ...retries.flat()];
+}
+
+function selectValues(values: RegisterSet, { postponed, withholdsPartitions }: FillOptions): RegisterSet {
+  if (withholdsPartitions?.()) return withPlaceholders(values);
+  return new Map([...values].filter(([key]) => key !== postponed?.()));
 }
 
 export function summarizeFill(plan: Draft<RegistersPlan>): string {

@@ -6,7 +6,7 @@ import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts
 import { inflect, listed, listOf, plural } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import type { AssessedServer } from '../../assessment.ts';
-import type { Check } from '../../finding.ts';
+import type { Check, Finding } from '../../finding.ts';
 import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
 import type { RestateState } from '../clusterState.ts';
 import { isDown, isStoreCutOffByMove } from './nodes.ts';
@@ -56,6 +56,13 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
           'The command brings the store up to date.',
         next: REBUILD,
       };
+
+export function reportUnfinishedRebuild(): Finding {
+  const message =
+    'A rebuild has not yet written the chains and the partitions, so the cluster takes no calls. ' +
+    'No record is lost. If the rebuild was interrupted, resume it or run it again.';
+  return { code: 'METASTORE_STALE', message, next: REBUILD };
+}
 
 const metaStoreUnreachable: Check<RestateState> = (state) => {
   const { metaStore, standbyConfig } = state;
