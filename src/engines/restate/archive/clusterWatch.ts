@@ -125,6 +125,11 @@ export class ClusterWatch {
     const nodes = decodedOrUndefined(answer.caches.get(NODES), decodeNodes);
     const chains = decodedOrUndefined(answer.caches.get(CHAINS), decodeChains);
     if (nodes === undefined || chains === undefined) return;
+    // The placeholder of an unfinished recovery would look like the loss of every record.
+    if (chains.logs.size === 0) {
+      this.#failure = 'the cluster has no logs yet';
+      return;
+    }
     this.#caches.set(address, { id: answer.ident.node.id, signature: sign(answer.ident), nodes, chains });
     this.#revision += 1;
   }

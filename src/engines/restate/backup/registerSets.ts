@@ -61,7 +61,7 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
     });
   const taken = owned(set, expected);
   // Such a backup would hide the real chains and partitions from the next recovery.
-  if (withholdsPartitions(decodedOrUndefined(set.get(PARTITIONS), decodePartitionTable)))
+  if (!set.has(CHAINS) || withholdsPartitions(decodedOrUndefined(set.get(PARTITIONS), decodePartitionTable)))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message: 'The cluster has no partitions, because a recovery has not finished.',
       effect: NOTHING_WRITTEN,

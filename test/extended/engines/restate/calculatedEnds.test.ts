@@ -1,5 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import { DataFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import { raceSeals } from '../../../support/restate/racedSeal.ts';
 import { eventually, expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
@@ -8,11 +9,16 @@ const REBUILD = ['rebuild-metastore', '--apply', '--yes', ...ACCEPT];
 /** The journal has its header, and a beginning and an end for `keep`, for one preparation and for `fill`. */
 const AFTER_FILL = 7;
 
-async function loseAfterRacedSeal(metaStore: 'builtin' | 'etcd', isBackedUp: boolean) {
+async function loseAfterRacedSeal(
+  metaStore: 'builtin' | 'etcd',
+  isBackedUp: boolean,
+  prepare = async (_: RestateSandbox) => {},
+) {
   const sandbox = await RestateSandbox.up(metaStore, '--repo', 'file:///REPO');
   onTestFinished(() => sandbox.down());
   await sandbox.settled();
   if (isBackedUp) await sandbox.cli.must(0, 'backup');
+  await prepare(sandbox);
   await raceSeals(sandbox);
   const truth = await sandbox.chains();
   await sandbox.cli.must(0, 'sandbox', 'kill', ...sandbox.names);
@@ -48,3 +54,36 @@ test.each([
     await sandbox.check();
   },
 );
+
+test('a follower waits for an unfinished rebuild, and then continues its history', async () => {
+  let follower: DataFollowerProcess;
+  const { sandbox, truth } = await loseAfterRacedSeal('builtin', true, async ({ cli }) => {
+    follower = new DataFollowerProcess(cli.file('vlog-dr.yaml'), '--metrics-port', '0');
+    onTestFinished(async () => void (await follower.stop('SIGKILL')));
+    await follower.until('base');
+    // The follower must miss the seals, or its backup would state the ends.
+    follower.signal('SIGSTOP');
+  });
+  follower.signal('SIGCONT');
+  const { cli } = sandbox;
+  const readArchive = async () => JSON.parse((await cli.run(['backups', 'list', '--json'])).stdout).archive;
+  const readEnd = async () => (await readArchive()).restorable.at(-1).until;
+  const endAtLoss = await readEnd();
+  expect((await cli.run(REBUILD, { killAtRecord: AFTER_FILL })).signal).toBe('SIGKILL');
+  await eventually('the finding', async () => (await cli.run(['assess'])).stdout.includes('METASTORE_STALE'));
+  // Two more failed rounds show that the follower has seen the nodes since they joined.
+  const failures = await follower.metric('archive_failures_total');
+  await eventually(
+    'two rounds',
+    async () => (await follower.metric('archive_failures_total')) >= failures + 2,
+  );
+  expect(await readEnd()).toBe(endAtLoss);
+
+  await cli.must(3, ...REBUILD);
+  const rebuiltAt = Date.now();
+  expectContinued(await sandbox.chains(), truth);
+  await sandbox.check();
+  await eventually('a later moment', async () => (await readEnd()) > rebuiltAt);
+  expect((await readArchive()).histories).toHaveLength(1);
+  expect((await cli.run(['assess'])).stdout).not.toContain('LOG_ROLLED_BACK');
+});
