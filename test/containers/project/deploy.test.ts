@@ -35,7 +35,11 @@ const LOADERS: Readonly<Record<string, (path: string) => Promise<void>>> = {
 /** `.ci/with-docker` has built the image from the Containerfile. */
 async function runImage(): Promise<void> {
   const { version } = JSON.parse(await readFile(join(ROOT, 'package.json'), 'utf8'));
-  expect(await output('docker', ['run', '--rm', 'vlog-dr', '--version'])).toContain(version);
+  const run = (...args: string[]) =>
+    output('docker', ['run', '--rm', '--network', 'none', 'vlog-dr', ...args]);
+  expect(await run('--version')).toContain(version);
+  const drill = JSON.parse(await run('drill', 'run', 'lost-metastore', '--json'));
+  expect(drill).toMatchObject({ ok: true, verdict: 'proven', lostEntries: 0 });
 }
 
 async function loadCompose(path: string): Promise<void> {
