@@ -73,6 +73,8 @@ interface Started {
   readonly watch: LogWatch;
   readonly finder: MomentFinder;
   readonly incomplete: IncompleteMoments;
+  /** True if the archive had no complete moment. */
+  readonly wasEmpty: boolean;
 }
 
 /**
@@ -125,10 +127,13 @@ export class Archiver {
     const wasCurrent = this.#isCurrent;
     this.#isCurrent = false;
     this.#started ??= await this.#start();
-    const { watch, finder, incomplete } = this.#started;
+    const { watch, finder, incomplete, wasEmpty } = this.#started;
     await this.writer.flush();
     await this.incompleteWriter.flush();
-    if (!wasCurrent || this.#clock.now() - this.#refreshedAt > STALE_MS) await watch.refresh();
+    // A prune deletes trimmed entries unless it sees a period, so the first moment's chains are read after the marker.
+    const lacksMoment = wasEmpty && this.#stored === undefined && watch.logs.size > 0;
+    const hasOpened = lacksMoment && (await this.writer.open());
+    if (hasOpened || !wasCurrent || this.#clock.now() - this.#refreshedAt > STALE_MS) await watch.refresh();
     const began = this.#clock.now();
     const overdue = incomplete.prepare(watch.logs.values(), began);
     const eager = this.#eager.listDue();
@@ -203,7 +208,8 @@ export class Archiver {
     const watch = new LogWatch(this.#deps, moment);
     await watch.refresh();
     await this.#catchUps.start(watch.logs.values(), { isBusy: false });
-    return { watch, incomplete, finder: new MomentFinder({ ...cluster, clock: this.#clock }, watch) };
+    const finder = new MomentFinder({ ...cluster, clock: this.#clock }, watch);
+    return { watch, incomplete, finder, wasEmpty: moment === undefined };
   }
 
   async #findMoment(

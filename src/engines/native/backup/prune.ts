@@ -6,6 +6,7 @@ import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { PeriodPrune } from '../../../repository/native/moments/prune.ts';
+import { findNeededByAllMoments } from '../../../repository/native/moments/retention.ts';
 import { countByCluster, findClaimed } from '../../../repository/native/resolve/claims.ts';
 import type { FindProof } from '../../../repository/native/resolve/retained.ts';
 import { openProofs, readRetained } from '../../../repository/native/resolve/retained.ts';
@@ -38,6 +39,8 @@ interface PrunePlan {
   readonly repository: string;
   /** The keys of the restore points whose entries the plan keeps. */
   readonly knownPoints: readonly string[];
+  /** If the plan keeps the entries of any moment, it also keeps those of all later ones. */
+  readonly keepsMoments: boolean;
   readonly storedBefore: number;
   /** The objects that stay only for another cluster, with the id of that cluster. */
   readonly neededBy?: ReadonlyMap<string, ClusterId>;
@@ -117,7 +120,13 @@ export async function planPruneBackups(
     };
   });
   return await spareClaimed(
-    { repository: deps.snapshots.repository.url, knownPoints, storedBefore, logs },
+    {
+      repository: deps.snapshots.repository.url,
+      knownPoints,
+      keepsMoments: cuts?.hasMoments ?? false,
+      storedBefore,
+      logs,
+    },
     archive,
   );
 }
@@ -204,7 +213,7 @@ export async function applyPrune(
     for (const ref of log.delete) await deps.snapshots.remove(ref);
     await deps.snapshots.removeUnusedParts(log.logId);
   });
-  const spared = await spareNewPoints(deps, await spareUnconfirmed(plan, archive), archive);
+  const spared = await spareNewCuts(deps, await spareUnconfirmed(plan, archive), archive);
   // A restore may have inherited objects since the plan was made.
   const final = await spareClaimed(spared, archive);
   await TaskPool.each(final.logs, AT_A_TIME, async ({ data = [], newest }) => {
@@ -240,15 +249,18 @@ function filterData(plan: PrunePlan, isDeleted: (key: string) => boolean): Prune
 /**
  * Keeps the entries of restore points that were written since the plan. A prune lists the points after it has
  * deleted the snapshots, and the writer of a point looks for a snapshot after it has written the point, so at
- * least one of them notices the other.
+ * least one of them notices the other. It also keeps the entries of an archive that has begun since the plan.
  */
-async function spareNewPoints(
+async function spareNewCuts(
   deps: ChainBackups,
   plan: PrunePlan,
   archive: LogArchive | undefined,
 ): Promise<PrunePlan> {
   const known = new Set(plan.knownPoints);
-  if ((await listPointKeys(archive)).every((key) => known.has(key))) return plan;
+  const hasNewPoint = (await listPointKeys(archive)).some((key) => !known.has(key));
+  const hasNewArchive =
+    archive !== undefined && !plan.keepsMoments && (await findNeededByAllMoments(archive)) !== undefined;
+  if (!hasNewPoint && !hasNewArchive) return plan;
   const again = await planPruneBackups(
     deps,
     { keep: Number.MAX_SAFE_INTEGER, storedBefore: plan.storedBefore },

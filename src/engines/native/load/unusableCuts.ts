@@ -1,4 +1,3 @@
-import { grouped } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import { endOfPrefix, type KeyRange } from '../../../repository/keyRange.ts';
 import {
@@ -13,6 +12,7 @@ import { type Rank, rankMoment } from '../../../repository/native/moments/moment
 import { findArchivedMoment, newestFirst } from '../../../repository/native/moments/moments.ts';
 import type { ArchiveLocation, Period } from '../../../repository/native/moments/periods.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
+import { listUnmarkedPeriods } from '../../../repository/native/moments/unmarked.ts';
 import type { Origin } from '../../../repository/native/origins.ts';
 import { sumEnds } from '../../../repository/native/succession.ts';
 import { type PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -117,18 +117,14 @@ function toBatchRange(clusterId: ClusterId, periods: readonly Period[], { after,
 
 /** Lists the batches of periods that have lost their marker and their index. */
 async function listUnmarked(
-  { repository, clusterId }: ArchiveLocation,
+  location: ArchiveLocation,
   periods: readonly Period[],
   interval: Interval,
 ): Promise<UnusableCuts[]> {
-  const range = toBatchRange(clusterId, periods, interval);
-  const keys = await toArray(repository.list(allBatchesPrefix(clusterId), range));
-  const unknown = grouped(keys.filter(parseSummary), toFolder);
-  for (const { id } of periods) unknown.delete(id);
-  // A follower may have begun a period since they were listed. It has then written the marker first.
-  for (const id of unknown.keys())
-    if ((await toArray(repository.list(periodsPrefix(clusterId) + id))).length > 0) unknown.delete(id);
-  return fromMoments({ cause: 'unmarked', clusterId }, [...unknown.values()].flat());
+  const { clusterId } = location;
+  const unmarked = await listUnmarkedPeriods(location, periods, toBatchRange(clusterId, periods, interval));
+  const keys = unmarked.flatMap(({ sources }) => sources);
+  return fromMoments({ cause: 'unmarked', clusterId }, keys);
 }
 
 /** `periods` are the cluster's trusted ones. */

@@ -5,13 +5,21 @@ import { type ArchiveReport, MAX_LAG_MS } from '../../../core/restate/restore/ar
 import { TaskPool } from '../../../system/concurrency.ts';
 import { hideObjects, withoutKnownDamage } from '../../checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../checks/problem.ts';
+import type { SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
 import { findListedAt, withoutCatalogue } from '../catalogue/store.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { listNeeds, toLogOfCut } from '../resolve/needs.ts';
 import type { Hole } from '../resolve/resolution.ts';
 import type { ResolverOptions } from '../resolve/resolver.ts';
 import { checkNeeds, Resolver } from '../resolve/resolver.ts';
-import { batchesPrefix, type LogletSpan, parseSummary, periodsPrefix } from './format.ts';
+import {
+  allBatchesPrefix,
+  batchesPrefix,
+  type LogletSpan,
+  markerKey,
+  parseSummary,
+  periodsPrefix,
+} from './format.ts';
 import { findIncompleteMoment } from './incomplete.ts';
 import {
   compareRanks,
@@ -35,6 +43,7 @@ import {
   readPeriod,
 } from './periods.ts';
 import { mergeSpans } from './stored.ts';
+import { listUnmarkedPeriods } from './unmarked.ts';
 
 type TimeRange = { readonly from: number; readonly until: number };
 
@@ -181,10 +190,16 @@ async function checkOnce(
     return await checkOnce(withoutCatalogue(location), intact);
 
   const problems = new Map<string, ObjectProblem>();
-  const checked = await TaskPool.each(periods, PERIODS_AT_A_TIME, async (period) => {
+  const unmarked = await findRetainedUnmarked(location, periods, skipped);
+  for (const period of unmarked) {
+    const key = markerKey(location.clusterId, period.id);
+    problems.set(key, toMissing(key, 'The moments of its period cannot be restored without it.'));
+    open.set(period, { changes: [], damage: [] });
+  }
+  const checked = await TaskPool.each([...periods, ...unmarked], PERIODS_AT_A_TIME, async (period) => {
     const { changes, damage } = open.get(period) ?? (await readPeriod(location, period));
     for (const one of damage) problems.set(one.key, { ...one, state: 'damaged' });
-    const lost = damage.length > 0 ? markLostMoments(period, changes) : [];
+    const lost = damage.length > 0 || unmarked.includes(period) ? markLostMoments(period, changes) : [];
     return {
       period,
       lost,
@@ -210,6 +225,18 @@ async function checkOnce(
     ),
   ];
   return { histories: [], restorable: joinRanges(ranges), problems: [...problems.values()] };
+}
+
+/** Looks after the catalogue's pages. A period from before all the others has expired, so its loss does not count. */
+async function findRetainedUnmarked(
+  location: ArchiveLocation,
+  periods: readonly Period[],
+  skipped: SkippedPeriods,
+): Promise<Period[]> {
+  const { clusterId } = location;
+  const after = skipped.keys.at(-1)?.before?.replace(periodsPrefix(clusterId), allBatchesPrefix(clusterId));
+  const unmarked = await listUnmarkedPeriods(location, periods, { after });
+  return unmarked.filter(({ lastAt }) => newestFirst(periods).some(({ firstAt }) => firstAt <= lastAt));
 }
 
 /** `batched` lists the entries in the intact batches. */

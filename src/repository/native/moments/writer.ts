@@ -129,6 +129,13 @@ export class BatchWriter {
     return bytes.length;
   }
 
+  /** Opens a period without writing a batch. Returns false if one is open already. */
+  async open(): Promise<boolean> {
+    if (this.#open !== undefined) return false;
+    this.#open = await this.#openPeriod();
+    return true;
+  }
+
   /** The error of the last compaction. An unexpected error is thrown instead. */
   findFailure(): Failure | undefined {
     return this.#compactionError === undefined ? undefined : asFailure(this.#compactionError);

@@ -67,6 +67,8 @@ export async function neededByPoints({
 /** The needs of a cluster's restore points and moments. */
 export interface Retained {
   readonly hasCuts: boolean;
+  /** An open period counts, even before it has a moment. */
+  readonly hasMoments: boolean;
   /** Absent if a point is damaged. */
   readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
   /** The first position of a log that any of them needs. It is 0 if one of them cannot be read. */
@@ -82,6 +84,7 @@ export async function readRetained(
   const ofMoments = await findNeededByAllMoments(location, pruned);
   return {
     hasCuts: points?.size !== 0 || ofMoments !== undefined,
+    hasMoments: ofMoments !== undefined,
     points,
     findStart: (logId) =>
       points === undefined ? 0n : smallest(ofMoments?.(logId) ?? NEVER, points.get(logId)?.from ?? NEVER),

@@ -1,10 +1,11 @@
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { PortError } from '../../../../../src/core/errors.ts';
 import { DAY_MS, HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { assessNative } from '../../../../../src/engines/assess/native.ts';
 import { Alarms } from '../../../../../src/engines/common/follow/alarms.ts';
 import { FOLLOW_DEFAULTS } from '../../../../../src/engines/common/follow/status.ts';
 import { Follower } from '../../../../../src/engines/daemon/nativeFollower.ts';
+import { Archiver } from '../../../../../src/engines/native/archive/archiver.ts';
 import { awaitArchived } from '../../../../../src/engines/native/archive/beforeTrim.ts';
 import { EntryFollower } from '../../../../../src/engines/native/archive/entryFollower.ts';
 import { applyPrune, planPruneBackups } from '../../../../../src/engines/native/backup/prune.ts';
@@ -41,6 +42,50 @@ test('a prune keeps trimmed entries until the moments that need them expire', as
   await prune(0);
   expect([await readMoment({ at }), await readMoment()]).toEqual([{}, { 1: ['b', 'c'] }]);
   expect(await listKeys('.entries')).toHaveLength(2);
+});
+
+describe('a trim and a prune spare the first moment of an archive', () => {
+  async function startFirstRound() {
+    const { ops, archive, client, cluster } = await logEndingIn('native');
+    const deps = ops as BackedUpCluster;
+    const archiver = new Archiver({ cluster: ops, archive, writtenBy: 'a test' });
+    return {
+      deps,
+      repository: cluster.repository,
+      archiver,
+      trim: () => client().trim(1n),
+      prune: async () => applyPrune(deps, await planPruneBackups(deps, { keep: 1 }, archive), archive),
+      async expectNoProblem() {
+        await runUntilMoment(archiver);
+        expect(await checkMoments(archive)).toMatchObject({ problems: [], restorable: [{}] });
+      },
+    };
+  }
+
+  test.each(['.open', '.batch'])('if they come just before its %s object', async (suffix) => {
+    const { repository, trim, prune, expectNoProblem } = await startFirstRound();
+    const put = repository.putIfAbsent.bind(repository);
+    const spy = vi.spyOn(repository, 'putIfAbsent').mockImplementation(async (key, ...rest) => {
+      if (key.endsWith(suffix)) {
+        spy.mockRestore();
+        await trim();
+        await prune();
+      }
+      return await put(key, ...rest);
+    });
+    await expectNoProblem();
+  });
+
+  test('if the prune has looked for moments before it', async () => {
+    const { deps, archiver, trim, prune, expectNoProblem } = await startFirstRound();
+    vi.spyOn(deps.snapshots, 'documents').mockImplementationOnce(async function* (logId) {
+      await runUntilMoment(archiver);
+      await trim();
+      yield* deps.snapshots.documents(logId);
+    });
+    await prune();
+    await expectNoProblem();
+  });
 });
 
 test('the period of a killed follower is compacted from the repository alone', async () => {
