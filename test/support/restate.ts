@@ -174,9 +174,37 @@ export class RestateSandbox {
 
   /** Shuts a node down cleanly. */
   async stop(name: string): Promise<void> {
-    const { pid } = JSON.parse(await this.cli.text(`run/${name}.json`)) as { pid: number };
+    const pid = await this.#readPid(name);
     process.kill(pid, 'SIGTERM');
     await eventually(`the end of ${name}`, () => !isRunning(pid));
+  }
+
+  async #readPid(name: string): Promise<number> {
+    return JSON.parse(await this.cli.text(`run/${name}.json`)).pid;
+  }
+
+  /**
+   * A starting node exits if it asks a metadata server that has restarted, and has not yet loaded the cluster's name.
+   * This starts all nodes, and restarts such a node while `work` runs, as a service manager would. Any other exit is
+   * a failure.
+   */
+  async startSupervised(work: () => Promise<void>): Promise<void> {
+    await this.cli.run(['sandbox', 'start', ...this.names]);
+    let isDone = false;
+    const watch = async () => {
+      for (; !isDone; await realClock.sleep(500))
+        for (const name of this.names) {
+          if (isRunning(await this.#readPid(name))) continue;
+          const lastRun = (await this.cli.text(`output/${name}.txt`)).split('Starting Restate Server').at(-1);
+          expect(lastRun).toContain('cluster name mismatch: expected Unspecified');
+          console.log(`${name} has exited while it joined the cluster.`);
+          await this.cli.must(0, 'sandbox', 'start', name);
+        }
+    };
+    const working = work().finally(() => {
+      isDone = true;
+    });
+    await Promise.all([watch(), working]);
   }
 
   /** Waits until `count` nodes answer. A node listens on its port before it is ready to answer. */

@@ -153,7 +153,7 @@ export async function awaitMembers(
     message:
       `The nodes at ${missing.join(', ')} did not join the new cluster. ` +
       'It has no partitions and no data yet.',
-    hint: 'Check their output and their `metadata-client.addresses`, then resume the run.',
+    hint: 'Check their output and their `metadata-client.addresses`. Start any that has exited, and resume the run.',
   });
 }
 

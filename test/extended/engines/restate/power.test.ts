@@ -46,9 +46,10 @@ async function cutAfterStep({ command, codes, cause }: Recovery, step: number): 
 
     const wasCut = await grid.cutAfterStep(command, step, codes);
     if (!wasCut) await grid.cut();
-    await boot();
-    if (wasCut) await grid.resume(codes);
-    await sandbox.check();
+    await sandbox.startSupervised(async () => {
+      if (wasCut) await grid.resume(codes);
+      await sandbox.check();
+    });
     expect(await sandbox.panics()).toEqual([]);
     return wasCut;
   } catch (error) {
