@@ -39,7 +39,7 @@ interface PrunePlan {
   readonly repository: string;
   /** The keys of the restore points whose entries the plan keeps. */
   readonly knownPoints: readonly string[];
-  /** If the plan keeps the entries of any moment, it also keeps those of all later ones. */
+  /** True if the plan keeps the entries of some moment, and therefore those of all later moments. */
   readonly keepsMoments: boolean;
   readonly storedBefore: number;
   /** The objects that stay only for another cluster, with the id of that cluster. */

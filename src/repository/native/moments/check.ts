@@ -227,7 +227,7 @@ async function checkOnce(
   return { histories: [], restorable: joinRanges(ranges), problems: [...problems.values()] };
 }
 
-/** Looks after the catalogue's pages. A period from before all the others has expired, so its loss does not count. */
+/** Searches only the periods that are newer than the catalogue. One that precedes all the others counts as expired. */
 async function findRetainedUnmarked(
   location: ArchiveLocation,
   periods: readonly Period[],
