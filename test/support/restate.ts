@@ -13,6 +13,7 @@ import { type CheckResult, checkBank } from '../../src/lab/sandbox/restate/bank/
 import { Bank } from '../../src/lab/sandbox/restate/bank/client.ts';
 import { startJobs, upgradeWithJobsInFlight } from '../../src/lab/sandbox/restate/bank/jobs.ts';
 import type { Allowance } from '../../src/lab/sandbox/restate/bank/judge.ts';
+import type { Ledger } from '../../src/lab/sandbox/restate/bank/ledger.ts';
 import { CallLoad } from '../../src/lab/sandbox/restate/load.ts';
 import { awaitApplied, readChains, settle } from '../../src/lab/sandbox/restate/settle.ts';
 import type { SandboxState } from '../../src/lab/sandbox/results.ts';
@@ -38,25 +39,17 @@ export class RestateSandbox {
   state: SandboxState;
   readonly #loads: { stop: AbortController; ended: Promise<void> }[] = [];
 
-  private constructor(cli: CliSandbox, cluster: GrpcRestateCluster, state: SandboxState) {
+  private constructor(cli: CliSandbox, cluster: GrpcRestateCluster, state: SandboxState, ledger?: Ledger) {
     this.cli = cli;
     this.cluster = cluster;
     this.state = state;
-    this.bank = new Bank({ state: () => this.state, clock: realClock });
+    this.bank = new Bank({ state: () => this.state, clock: realClock }, ledger);
   }
 
   static async up(metaStore: 'builtin' | 'etcd', ...flags: string[]): Promise<RestateSandbox> {
     const logs = flags.includes('--logs') ? [] : ['--logs', '3'];
     const cli = await CliSandbox.up('--driver', 'restate', '--metastore', metaStore, ...logs, ...flags);
-    const { addresses, metaStore: store } = parse(await cli.text('vlog-dr.yaml')) as Written;
-    const state = JSON.parse(await cli.text('sandbox.json')) as SandboxState;
-    const requestTimeoutMs = 5_000;
-    const registers =
-      store.kind === 'etcd'
-        ? new EtcdRegisterStore({ endpoints: store.endpoints ?? [], requestTimeoutMs })
-        : undefined;
-    const options = { addresses, requestTimeoutMs, ...(registers === undefined ? {} : { registers }) };
-    const sandbox = new RestateSandbox(cli, new GrpcRestateCluster(options), state);
+    const sandbox = await RestateSandbox.open(cli);
     try {
       await sandbox.bank.openAccounts();
       await upgradeWithJobsInFlight(sandbox.bank);
@@ -65,6 +58,19 @@ export class RestateSandbox {
       throw error;
     }
     return sandbox;
+  }
+
+  /** Opens an existing sandbox, and starts no process. The bank continues the ledger if one is given. */
+  static async open(cli: CliSandbox, ledger?: Ledger): Promise<RestateSandbox> {
+    const { addresses, metaStore: store } = parse(await cli.text('vlog-dr.yaml')) as Written;
+    const state = JSON.parse(await cli.text('sandbox.json')) as SandboxState;
+    const requestTimeoutMs = 5_000;
+    const registers =
+      store.kind === 'etcd'
+        ? new EtcdRegisterStore({ endpoints: store.endpoints ?? [], requestTimeoutMs })
+        : undefined;
+    const options = { addresses, requestTimeoutMs, ...(registers === undefined ? {} : { registers }) };
+    return new RestateSandbox(cli, new GrpcRestateCluster(options), state, ledger);
   }
 
   get logIds(): number[] {
@@ -248,7 +254,7 @@ export class RestateSandbox {
   }
 
   async #extend(logId: number): Promise<void> {
-    const [ids, leaders] = await Promise.all([this.idsByName(), this.#leaders()]);
+    const [ids, leaders] = await Promise.all([this.idsByName(), this.leaders()]);
     const nodeset = this.state.logServers.flatMap(({ id }) => ids.get(id) ?? []);
     // Restate would immediately move a sequencer on any other node to the partition's leader.
     const sequencer = leaders.get(logId) ?? nodeset[logId % nodeset.length] ?? 1;
@@ -256,7 +262,7 @@ export class RestateSandbox {
   }
 
   /** Maps each partition id, which is also its log id, to the node id of its leader. */
-  async #leaders(): Promise<ReadonlyMap<number, number>> {
+  async leaders(): Promise<ReadonlyMap<number, number>> {
     const partitions = (await this.cluster.partitions()) ?? [];
     return new Map(
       partitions.flatMap(({ partitionId, leader }) =>
@@ -267,7 +273,7 @@ export class RestateSandbox {
 
   /** Returns a node that leads no partition, so that the other nodes are unaffected if it stops. */
   async followerOnly(): Promise<string> {
-    const [ids, leaders] = await Promise.all([this.idsByName(), this.#leaders()]);
+    const [ids, leaders] = await Promise.all([this.idsByName(), this.leaders()]);
     const led = [...leaders.values()];
     const found = [...ids].find(([, id]) => !led.includes(id));
     if (found === undefined) throw new Error('every node leads a partition');

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
 import type { CliResult } from '../cli.ts';
 import { REMOTE_BIN } from '../remote/processes.ts';
+import { parseSeeds } from '../seeds.ts';
 import { copyByHand, FORCE, listFiles, loseMajority, run, runAndPaste, startWriter } from './disaster.ts';
 import { type Host, until } from './host.ts';
 import { Lab } from './lab.ts';
@@ -14,10 +15,7 @@ export type Recover = (cluster: NativeCluster, survivor: Host) => Promise<CliRes
 
 /** `HOST_SEEDS=1-20` or `HOST_SEEDS=3,7` replaces the seeds that a test runs by default. */
 export function chooseSeeds(...usual: number[]): number[] {
-  const ranges = process.env.HOST_SEEDS?.split(',').map((range) => range.split('-').map(Number));
-  return (
-    ranges?.flatMap(([from, to = from]) => Array.from({ length: to - from + 1 }, (_, n) => from + n)) ?? usual
-  );
+  return parseSeeds(process.env.HOST_SEEDS) ?? usual;
 }
 
 export const withDriver: Recover = (cluster) => run(cluster, FORCE);
