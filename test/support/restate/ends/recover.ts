@@ -9,6 +9,7 @@ import { type History, readHistory, restoreDisks } from './disks.ts';
 import { buildCommand, isAboutLog, Operator, parseReport, REBUILD, type Report } from './operator.ts';
 import { findMisplaced } from './oracle.ts';
 import type { Recovery } from './scenario.ts';
+import { supervise } from './supervise.ts';
 
 const UNDECIDED = 4;
 
@@ -31,15 +32,18 @@ export async function recoverAndJudge(disks: string, recovery: Recovery): Promis
     recovery: recovery.name,
     segments: truth.flatMap(({ segments }) => segments).length,
   };
+  const exits: string[] = [];
   try {
     await startWithoutMetadata(sandbox, recovery);
-    const result = await recover(sandbox, new Operator(sandbox, history), buildCommand(recovery, disks), row);
+    const recovering = recover(sandbox, new Operator(sandbox, history), buildCommand(recovery, disks), row);
+    const result = await supervise(sandbox, exits, recovering);
+    expect.soft(exits, 'nodes that exited while they joined').toEqual([]);
     await judge(sandbox, history, recovery, result, row);
   } catch (error) {
     row.failure = messageOf(error).slice(0, 200);
     throw error;
   } finally {
-    console.log(`recovery ${JSON.stringify(row)}`);
+    console.log(`recovery ${JSON.stringify({ ...row, ...(exits.length > 0 && { exits }) })}`);
   }
 }
 
