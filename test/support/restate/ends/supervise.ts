@@ -1,13 +1,14 @@
 import { readFile } from 'node:fs/promises';
+import { stripVTControlCharacters } from 'node:util';
 import { realClock } from '../../realClock.ts';
 import type { RestateSandbox } from '../../restate.ts';
 
 const EXITED_WHILE_JOINING =
-  /Failed initializing the node[\s\S]*?etcdserver: [\s\S]*?terminated with exit code 1/g;
+  /Failed initializing the node\s+Caused by:\s+(.*)[\s\S]*?terminated with exit code 1/g;
 
 /**
  * A node exits if etcd has no quorum at the moment at which the node joins. This restarts such a node while `work`
- * runs, as a service manager would, so that the chains can still be judged. It adds the node's name to `exits`.
+ * runs, as a service manager would, so that the chains can still be judged. It describes each exit in `exits`.
  */
 export async function supervise<T>(sandbox: RestateSandbox, exits: string[], work: Promise<T>): Promise<T> {
   const { cli, names } = sandbox;
@@ -16,9 +17,10 @@ export async function supervise<T>(sandbox: RestateSandbox, exits: string[], wor
     for (; !isDone; await realClock.sleep(500))
       for (const name of names) {
         const output = await readFile(cli.file('output', `${name}.txt`), 'utf8').catch(() => '');
-        const count = output.match(EXITED_WHILE_JOINING)?.length ?? 0;
-        if (count <= exits.filter((one) => one === name).length) continue;
-        exits.push(name);
+        const known = exits.filter((exit) => exit.startsWith(name)).length;
+        const cause = [...stripVTControlCharacters(output).matchAll(EXITED_WHILE_JOINING)][known]?.[1];
+        if (cause === undefined) continue;
+        exits.push(`${name}: ${cause}`);
         await cli.run(['sandbox', 'kill', name]);
         await cli.run(['sandbox', 'start', name]);
       }
