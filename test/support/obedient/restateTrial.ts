@@ -1,5 +1,6 @@
 import { expect } from 'vitest';
 import type { Allowance } from '../../../src/lab/sandbox/restate/bank/judge.ts';
+import { expectContinued } from '../restate.ts';
 import { drawInterruption, interruptAt, listPlannedSteps } from './interrupt.ts';
 import { obey } from './operator.ts';
 import { RestateWorkplace } from './restateWorkplace.ts';
@@ -48,6 +49,7 @@ export class RestateScenario implements Scenario {
 async function runTrial(workplace: RestateWorkplace, situation: Situation, trial: SweepTrial): Promise<void> {
   const { sandbox, config, gate } = workplace;
   await sandbox.until(sandbox.startLoad(), 10);
+  const truth = await sandbox.chains();
   const { command: typed, allowance } = await situation.cause(workplace);
   const command = [...typed, '--config', config];
   const step = trial.chooseStep(await listPlannedSteps(command, (args) => workplace.run(args)));
@@ -55,5 +57,7 @@ async function runTrial(workplace: RestateWorkplace, situation: Situation, trial
   const transcript = [`interrupted in "${step}"`, ...(await obey(workplace, config, screen))].join('\n');
   if (process.env.OBEY_VERBOSE) console.info(transcript);
   expect(transcript).not.toContain('E_UNEXPECTED');
+  if (['rebuild-metastore', 'force-new-cluster'].includes(typed[0]))
+    expectContinued(await sandbox.chains(), truth);
   await sandbox.check(allowance);
 }

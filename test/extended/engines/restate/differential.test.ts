@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { readChains } from '../../../../src/lab/sandbox/restate/settle.ts';
 import { describeWith } from '../../../support/programs.ts';
 import type { DataFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import {
@@ -15,7 +16,7 @@ import {
   upOneNode,
 } from '../../../support/restate/differential/sites.ts';
 import { type Site, upTwoSites } from '../../../support/restate/twoSites.ts';
-import { eventually } from '../../../support/restate.ts';
+import { eventually, expectContinued } from '../../../support/restate.ts';
 
 /**
  * Compares everything that the admin API reports before and after each kind of recovery. It then changes every
@@ -154,8 +155,10 @@ describeWith('s3', 'the admin API describes the application as before', () => {
     await compareAcross(site, {
       afterReleases: () => site.cli.must(0, 'backup'),
       async run() {
+        const truth = await readChains(site.cluster);
         await loseMetadata(site);
         await site.cli.must(3, 'rebuild-metastore', '--accept-unproven', 'all', ...APPLY);
+        expectContinued(await readChains(site.cluster), truth);
       },
     });
   });
@@ -165,8 +168,10 @@ describeWith('s3', 'the admin API describes the application as before', () => {
     await compareAcross(site, {
       ignored: JSON_SCHEMAS,
       async run() {
+        const truth = await readChains(site.cluster);
         await loseMetadata(site);
         await site.cli.must(3, ...REBUILD);
+        expectContinued(await readChains(site.cluster), truth);
       },
     });
   });
@@ -175,8 +180,10 @@ describeWith('s3', 'the admin API describes the application as before', () => {
     const site = await upOneNode('etcd');
     await compareAcross(site, {
       async run() {
+        const truth = await readChains(site.cluster);
         await site.nodes('wipe', 'm2', 'm3');
         await site.cli.must(0, 'force-new-cluster', '--request-timeout', '20000', ...APPLY);
+        expectContinued(await readChains(site.cluster), truth);
       },
     });
   });

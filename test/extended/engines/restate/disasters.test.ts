@@ -1,7 +1,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { needs } from '../../../support/programs.ts';
 import { keepSnapshotsInS3 } from '../../../support/restate/partitionSnapshots.ts';
-import { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
 /**
  * `DISASTERS=10 SEED=3 METASTORE=etcd npm run restate:disasters` runs ten disasters in a row. A seed
@@ -89,10 +89,13 @@ test(`the bank passes its check after each of ${DISASTERS} random disasters on o
     if (backup === 'a new') await sandbox.cli.must(0, 'backup');
     await sandbox.until(sandbox.startLoad({ isPaced: false }), 50);
     await sandbox.startJobs();
+    const truth = await sandbox.chains();
     const startedAt = Date.now();
     await strike(sandbox);
     const flags = backup === 'no' ? ['--no-backup', ...(forgets ? ['--replication', '{node: 2}'] : [])] : [];
     const consents = await recover(sandbox, flags);
+    // A repair trims the segments of the lost node.
+    if (!name.startsWith('a node')) expectContinued(await sandbox.chains(), truth);
     await sandbox.check();
     console.info(
       `   right after ${Math.round((Date.now() - startedAt) / 1_000)} s; ${consents || 'no consent'}`,

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { skipWrites } from '../../../support/etcdSkippedWrites.ts';
 import { assessSandbox, replaceLostMember } from '../../../support/lostMember.ts';
-import { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, RestateSandbox } from '../../../support/restate.ts';
 import {
   applyAsAdvised,
   compareStoppedMembers,
@@ -32,6 +32,7 @@ test("names and replaces a member of Restate's etcd that has skipped writes", as
   await cli.killMember(m1.name);
   await sandbox.reconfigure(0);
   await cli.must(0, 'reconfigure', '1', '--plan-out', cli.file('plan.json'));
+  const truth = await sandbox.chains();
   await skipWrites(resolve(cli.dir, m1.dataDir), m2.clientUrl);
   await cli.must(0, 'sandbox', 'start', m1.name);
   const next = expect.stringContaining(`force-new-cluster --replace ${m1.name}`);
@@ -44,6 +45,7 @@ test("names and replaces a member of Restate's etcd that has skipped writes", as
   const chains = JSON.parse(stdout).registers.find(({ key }) => key === 'bifrost_config');
   expect(chains.action).not.toBe('write');
   await cli.must(0, 'force-new-cluster', '--replace', m1.name, '--apply', '--yes');
+  expectContinued(await sandbox.chains(), truth);
   expect(await listFindings()).toEqual([]);
   await sandbox.reconfigure(0);
 });
@@ -60,12 +62,14 @@ test("the advice of `assess` recovers Restate's etcd if its members differ and n
   await cli.killMember(m1.name);
   await other.put(m2.name, '/route', 'new');
   await sandbox.reconfigure(0);
+  const truth = await sandbox.chains();
   await skipWrites(resolve(cli.dir, m1.dataDir), m2.clientUrl);
   await cli.must(0, 'sandbox', 'start', m1.name);
   await cli.must(0, 'sandbox', 'wipe', m3.name);
   const assess = async () => (await cli.run(['assess'])).stdout.replaceAll(/\s+/g, ' ');
   await expect.poll(assess, PATIENTLY).toContain('no majority');
   await applyAsAdvised(cli, await compareStoppedMembers(cli, await assess()));
+  expectContinued(await sandbox.chains(), truth);
   expect(await other.get(m1.name, '/route')).toBe('new');
   await sandbox.reconfigureAll();
   await sandbox.until(load, 30);

@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
 import type { Requirements } from '../../../../src/plans/requirements.ts';
 import { shareSandbox } from '../../../support/restate/sharedSandbox.ts';
-import { eventually, type RestateSandbox } from '../../../support/restate.ts';
+import { eventually, expectContinued, type RestateSandbox } from '../../../support/restate.ts';
 
 let sandbox: RestateSandbox;
 shareSandbox(['etcd'], (begun) => {
@@ -15,6 +15,7 @@ test('restate-etcd-lost creates a new etcd from the surviving member', async () 
   const { cli } = sandbox;
   await sandbox.until(sandbox.startLoad(), 10);
   await sandbox.stopLoad();
+  const truth = await sandbox.chains();
   await cli.must(0, 'sandbox', 'wipe', 'm2', 'm3');
   const file = cli.file('answers.yaml');
   await writeFile(
@@ -23,6 +24,7 @@ test('restate-etcd-lost creates a new etcd from the surviving member', async () 
   );
   const { stdout, stderr } = await cli.run(['playbook', 'run', playbook, '--answers', file, '--yes']);
   expect(stdout, stderr).toMatch(/^done +Create a new etcd from the surviving data/m);
+  expectContinued(await sandbox.chains(), truth);
   await sandbox.check();
 });
 

@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
 import { countCuts, PowerGrid } from '../../../support/power/grid.ts';
 import { describeWith } from '../../../support/programs.ts';
-import { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
 interface Recovery {
   readonly name: string;
   readonly command: string;
   readonly codes: readonly number[];
+  readonly keepsChains?: true;
   cause(sandbox: RestateSandbox, grid: PowerGrid): Promise<void>;
 }
 
@@ -21,6 +22,7 @@ const RECOVERIES: readonly Recovery[] = [
     name: 'rebuild-metastore',
     command: 'rebuild-metastore --from-loglets --accept-unproven all --apply --yes',
     codes: [0, 3],
+    keepsChains: true,
     cause: async (sandbox, grid) => {
       await sandbox.deleteMetadata(...sandbox.names);
       await grid.settle();
@@ -29,7 +31,10 @@ const RECOVERIES: readonly Recovery[] = [
 ];
 
 /** A recovery that has fewer steps loses its power after it has succeeded. */
-async function cutAfterStep({ command, codes, cause }: Recovery, step: number): Promise<boolean> {
+async function cutAfterStep(
+  { command, codes, keepsChains, cause }: Recovery,
+  step: number,
+): Promise<boolean> {
   const sandbox = await RestateSandbox.up('builtin', '--repo', 'file:///REPO');
   const grid = new PowerGrid(sandbox.cli);
   const boot = () => sandbox.cli.must(0, 'sandbox', 'start', ...sandbox.names);
@@ -40,6 +45,7 @@ async function cutAfterStep({ command, codes, cause }: Recovery, step: number): 
     await sandbox.until(sandbox.startLoad({ isPaced: false }), 20);
     await sandbox.applied();
     await grid.must('restore-point create');
+    const truth = await sandbox.chains();
     await grid.cut();
     await cause(sandbox, grid);
     await boot();
@@ -49,6 +55,7 @@ async function cutAfterStep({ command, codes, cause }: Recovery, step: number): 
     await sandbox.startSupervised(async () => {
       if (wasCut) await grid.resume(codes);
       await sandbox.check();
+      if (keepsChains) expectContinued(await sandbox.chains(), truth);
     });
     expect(await sandbox.panics()).toEqual([]);
     return wasCut;

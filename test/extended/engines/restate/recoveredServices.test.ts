@@ -9,7 +9,7 @@ import { Library } from '../../../support/restate/differential/library.ts';
 import { expectTwoAtOnce } from '../../../support/restate/differential/settings.ts';
 import { loseMetadata, REBUILD, upOneNode } from '../../../support/restate/differential/sites.ts';
 import type { Site } from '../../../support/restate/twoSites.ts';
-import { eventually } from '../../../support/restate.ts';
+import { eventually, expectContinued } from '../../../support/restate.ts';
 
 const REMEDY = ['rebuild-metastore', '--apply', '--yes'];
 
@@ -75,11 +75,13 @@ describeWith('s3', 'the deployments and rules of the partitions', () => {
   test('are recovered from the directory of the node if the logs were trimmed', async () => {
     const { site, library } = await upWithLoan();
     await trimLogs(site);
+    const truth = await readChains(site.cluster);
     await loseMetadata(site);
     expect(await rebuild(site, 3, ...REBUILD)).toMatchObject({
       services: both('recovered', /\/db$/),
       stuckInvocations: [],
     });
+    expectContinued(await readChains(site.cluster), truth);
     await library.expectReturn('waiting', 'first');
   });
 

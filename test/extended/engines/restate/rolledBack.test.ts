@@ -7,7 +7,7 @@ import { listProbes } from '../../../../src/engines/restate/observe/invocations.
 import type { RegistersPlan } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { place } from '../../../support/restate/placement.ts';
 import { restatectl } from '../../../support/restate/restatectl.ts';
-import { eventually, RestateSandbox } from '../../../support/restate.ts';
+import { eventually, expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
 type Result = RegistersPlan & ApplicationResult & { results: { writable: boolean; detail?: string }[] };
 
@@ -136,6 +136,7 @@ test('nothing is lost when the nodes come back while an interrupted recovery hol
   await place(sandbox, ROLLED_BACK, LOST);
   await sandbox.until(sandbox.startLoad(), 20);
   await sandbox.applied();
+  const truth = await sandbox.chains();
   await cli.must(0, 'sandbox', 'kill', ...LOST);
   const flags = ['--without-silent', '--accept-loss', 'all', ...LOST.flatMap((name) => ['--lost', name])];
   const killed = await cli.run(['rebuild-metastore', ...flags, '--apply', '--yes'], {
@@ -149,5 +150,6 @@ test('nothing is lost when the nodes come back while an interrupted recovery hol
 
   const done = await cli.json<Result>(0, 'rebuild-metastore', '--apply', '--yes');
   expect(done.releasesHeldLogs).toBe(true);
+  expectContinued(await sandbox.chains(), truth);
   await sandbox.check();
 });

@@ -3,7 +3,7 @@ import { EPOCH_PREFIX } from '../../../../src/core/restate/values.ts';
 import { encodeEpoch } from '../../../../src/engines/restate/format/encode.ts';
 import { REPLICATION } from '../../../support/restate/evidence.ts';
 import { shareSandbox } from '../../../support/restate/sharedSandbox.ts';
-import { eventually, isDone, type RestateSandbox } from '../../../support/restate.ts';
+import { eventually, expectContinued, isDone, type RestateSandbox } from '../../../support/restate.ts';
 
 let sandbox: RestateSandbox;
 shareSandbox(['etcd', '--logs', '1'], (begun) => {
@@ -36,6 +36,7 @@ test('no node panics when a survivor missed a partition move and writes a confli
   await eventually('a call', async () => (await cluster.answers(0)).state === 'yes');
   const [{ currentVersion = 0 } = {}] = (await cluster.partitions()) ?? [];
 
+  const truth = await sandbox.chains();
   await cli.must(0, 'sandbox', 'kill', follower, third);
   await cli.must(0, 'sandbox', 'lose-metastore');
   // Simulate what the paused node does by itself in some runs: it recreates the register, and assigns the
@@ -61,6 +62,7 @@ test('no node panics when a survivor missed a partition move and writes a confli
   // Whether the end of the first loglet is proven depends on which tail the third node knew.
   const { code, stderr } = await cli.run(['rebuild-metastore', '--accept-unproven', '0', '--apply', '--yes']);
   expect([0, 3], stderr).toContain(code);
+  expectContinued(await sandbox.chains(), truth);
   expect(await sandbox.panics()).toEqual([]);
   await cli.must(0, 'sandbox', 'start', follower);
   await sandbox.answers(3);

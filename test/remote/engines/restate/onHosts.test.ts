@@ -9,7 +9,7 @@ import type { Host } from '../../../support/hosts/host.ts';
 import { CHECKOUT, Lab, ROOT } from '../../../support/hosts/lab.ts';
 import { describeWith } from '../../../support/programs.ts';
 import { restatectl } from '../../../support/restate/restatectl.ts';
-import { eventually, isDone, RestateSandbox } from '../../../support/restate.ts';
+import { eventually, expectContinued, isDone, RestateSandbox } from '../../../support/restate.ts';
 
 const [DATA, WAL] = ['/var/lib/restate', '/srv/wal'];
 
@@ -101,6 +101,7 @@ describeWith('hosts', 'Restate nodes on hosts with systemd, sudo and a separate 
     await sandbox.until(sandbox.startLoad(), 30);
     await sandbox.startJobs();
     await sandbox.stopLoad();
+    const truth = await sandbox.chains();
     const lost = hosts.slice(1);
     await Promise.all(lost.map((host) => host.crash()));
     for (const host of lost)
@@ -113,6 +114,7 @@ describeWith('hosts', 'Restate nodes on hosts with systemd, sudo and a separate 
       applied: true,
       hands: 'tool',
     });
+    expectContinued(await sandbox.chains(), truth);
     await Promise.all(hosts.map((host) => host.reboot()));
     await settle();
     await sandbox.until(sandbox.startLoad(), 20);

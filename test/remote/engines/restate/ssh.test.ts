@@ -6,7 +6,7 @@ import { serverProgram } from '../../../../src/engines/restate/nodes/local.ts';
 import { describeWith } from '../../../support/programs.ts';
 import { REMOTE_BIN, succeeds } from '../../../support/remote/processes.ts';
 import { HOST, LOST_HOST, SshHost } from '../../../support/remote/sshHost.ts';
-import { eventually, isDone, RestateSandbox } from '../../../support/restate.ts';
+import { eventually, expectContinued, isDone, RestateSandbox } from '../../../support/restate.ts';
 
 /** Exists only on the host. A shell that expanded it would create /mnt/injected. */
 const DATA = `/mnt/-a 'b' "c" $(cd ..; cd mnt; touch injected)`;
@@ -100,6 +100,7 @@ describeWith('remote', 'nodes that systemd runs on a host that is reached over s
     await sandbox.until(load, 30);
     await sandbox.startJobs();
     await sandbox.stopLoad();
+    const truth = await sandbox.chains();
     await host.systemctl('stop', '--no-block', ...units('n2', 'n3'));
     await succeeds(host.systemctl('kill', '--signal=SIGKILL', ...units('n2', 'n3')));
     await host.systemctl('stop', ...units('n2', 'n3'));
@@ -115,6 +116,7 @@ describeWith('remote', 'nodes that systemd runs on a host that is reached over s
     const resumed = await run(['runs', 'resume', runs[0].runId, '--json']);
     expect([0, 3], resumed.stdout + resumed.stderr).toContain(resumed.code);
     expect(JSON.parse(resumed.stdout)).toMatchObject({ applied: true, hands: 'tool' });
+    expectContinued(await sandbox.chains(), truth);
     expect(killed.stderr + resumed.stderr).not.toContain('systemctl');
 
     expect(await readdir(sandbox.cli.file('data/n1/n1'))).toContain(

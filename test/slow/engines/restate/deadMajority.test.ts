@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { afterAll, beforeAll, beforeEach, expect, test, vi } from 'vitest';
 import { needs } from '../../../support/programs.ts';
 import { keepSnapshotsInS3 } from '../../../support/restate/partitionSnapshots.ts';
-import { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
 const LOGS = ['0', '1', '2', '3', '4'];
 
@@ -34,6 +34,7 @@ test('seal and reconfigure are refused while the metadata store is down, and cal
   const load = sandbox.startLoad();
   await sandbox.until(load, 40);
   await sandbox.settled();
+  const truth = await sandbox.chains();
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore', '--stay-down');
   for (const command of ['seal', 'reconfigure']) {
     const refused = await sandbox.cli.run([command, '0', '--apply', '--yes']);
@@ -45,6 +46,7 @@ test('seal and reconfigure are refused while the metadata store is down, and cal
   expect(load.unknown, load.whyUnknown).toBe(0);
   await sandbox.cli.must(0, 'sandbox', 'start', 'm1', 'm2', 'm3');
   await sandbox.cli.json(0, 'rebuild-metastore', '--from-loglets', '--apply', '--yes');
+  expectContinued(await sandbox.chains(), truth);
   await sandbox.check();
 });
 

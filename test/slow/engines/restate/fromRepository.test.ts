@@ -9,7 +9,7 @@ import { describeWith } from '../../../support/programs.ts';
 import { DataFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import { replaceAllNodes, upWithSnapshots } from '../../../support/restate/newNodes.ts';
 import { recordEffects } from '../../../support/restate/production.ts';
-import type { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, type RestateSandbox } from '../../../support/restate.ts';
 
 let sandbox: RestateSandbox | undefined;
 let follower: DataFollowerProcess | undefined;
@@ -196,8 +196,10 @@ describeWith(['s3', 'etcd'], 'with the metadata in etcd', () => {
       await cli.must(0, 'sandbox', 'lose-metastore');
       await cli.must(0, 'restore', '--to', name, ...apply);
       if (name === 'second') break;
+      const truth = await sandbox.chains();
       await cli.must(0, 'sandbox', 'lose-metastore');
       await cli.must(0, 'rebuild-metastore', '--from-loglets', '--old-metastore-destroyed', ...apply);
+      expectContinued(await sandbox.chains(), truth);
     }
     await sandbox.check();
   });

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { realClock } from '../../../support/realClock.ts';
 import { rebuiltUnderLoad } from '../../../support/restate/rebuiltUnderLoad.ts';
-import { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
 let sandbox: RestateSandbox | undefined;
 afterEach(async () => {
@@ -24,6 +24,7 @@ describe('lost metadata is rebuilt from the caches of running nodes', () => {
     // alone.
     await sandbox.stopLoad();
     expect(load.unknown, load.whyUnknown).toBe(0);
+    const truth = await sandbox.chains();
     await sandbox.cli.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
     const startedAt = realClock.now();
     const after = sandbox.startLoad();
@@ -32,6 +33,7 @@ describe('lost metadata is rebuilt from the caches of running nodes', () => {
       ...['rebuild-metastore', '--apply', '--yes', '--from-loglets', '--old-metastore-destroyed'],
     );
     expect(applied.applied).toBe(true);
+    expectContinued(await sandbox.chains(), truth);
     await sandbox.until(after, 1);
     console.info(
       'built-in store: ' +

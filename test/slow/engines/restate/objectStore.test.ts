@@ -4,7 +4,7 @@ import { DeleteObjectCommand, ListObjectsV2Command } from '@aws-sdk/client-s3';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { describeWith } from '../../../support/programs.ts';
 import { rebuiltUnderLoad } from '../../../support/restate/rebuiltUnderLoad.ts';
-import { RestateSandbox } from '../../../support/restate.ts';
+import { expectContinued, RestateSandbox } from '../../../support/restate.ts';
 import { FaultProxy } from '../../../support/s3/faultProxy.ts';
 import { type S3, startS3 } from '../../../support/s3/s3.ts';
 
@@ -44,6 +44,7 @@ describeWith('s3', 'metadata in an object store', () => {
 
     await cli.must(0, 'backup');
     await sandbox.startJobs();
+    const truth = await sandbox.chains();
     await cli.must(0, 'sandbox', 'kill', ...names);
     await empty(s3, bucket);
     await cli.must(0, 'sandbox', 'start', ...names);
@@ -56,6 +57,7 @@ describeWith('s3', 'metadata in an object store', () => {
     const consents = needs.flatMap((consent) => consent.split(' '));
     // The exit code is 3 because services may have been registered after the backup.
     await cli.must(3, 'rebuild-metastore', '--apply', '--yes', ...consents);
+    expectContinued(await sandbox.chains(), truth);
     await sandbox.check();
   });
 });

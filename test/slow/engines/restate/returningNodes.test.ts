@@ -1,8 +1,8 @@
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { Assessment } from '../../../../src/core/findings/assessment.ts';
 import { freePorts } from '../../../../src/system/network.ts';
-import { eventually, isDone, RestateSandbox } from '../../../support/restate.ts';
+import { eventually, expectContinued, isDone, RestateSandbox } from '../../../support/restate.ts';
 
 let sandbox: RestateSandbox;
 beforeAll(async () => {
@@ -50,6 +50,7 @@ test('nodes that all restart at new addresses are recognized, and a rebuild lets
   const { cli, names } = sandbox;
   await sandbox.applied();
   await cli.must(0, 'backup');
+  const truth = await sandbox.chains();
   await cli.must(0, 'sandbox', 'kill', ...names);
   const ports = await freePorts(names.length);
   const files = ['vlog-dr.yaml', 'sandbox.json', ...names.map((name) => `nodes/${name}.toml`)];
@@ -67,5 +68,9 @@ test('nodes that all restart at new addresses are recognized, and a rebuild lets
 
   const rebuilt = await cli.json<{ results: object[] }>(3, 'rebuild-metastore', '--apply', '--yes');
   expect(rebuilt).toMatchObject({ missing: [], results: [{ writable: true }, { writable: true }] });
+  // The first client knows only the old addresses.
+  const moved = await RestateSandbox.open(cli);
+  onTestFinished(() => moved.cluster.close());
+  expectContinued(await moved.chains(), truth);
   await sandbox.check();
 });

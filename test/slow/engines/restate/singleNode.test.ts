@@ -13,12 +13,13 @@ import { refillLoglet } from '../../../../src/engines/restate/load/records.ts';
 import { METADATA_DIRECTORY } from '../../../../src/engines/restate/nodes/dataLayout.ts';
 import { LocalNodeControl } from '../../../../src/engines/restate/nodes/local.ts';
 import { GrpcRestateCluster } from '../../../../src/engines/restate/restateCluster.ts';
+import { readChains } from '../../../../src/lab/sandbox/restate/settle.ts';
 import { freePorts } from '../../../../src/system/network.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { SendWindow } from '../../../../src/system/sendWindow.ts';
 import { runCli } from '../../../support/cli.ts';
 import { realClock } from '../../../support/realClock.ts';
-import { eventually } from '../../../support/restate.ts';
+import { eventually, expectContinued } from '../../../support/restate.ts';
 import { sampleRecords } from '../../../support/restateRecords.ts';
 
 /**
@@ -139,6 +140,7 @@ test('a rebuild without a backup keeps the key ranges, the idempotency keys and 
     'every partition',
     async () => (await cluster.replicas())?.filter(({ leads }) => leads).length === 3,
   );
+  const truth = await readChains(cluster);
   await processControl.stop(node, 'at once');
   await rm(join(node.dataDir, node.name, METADATA_DIRECTORY), { recursive: true });
   await processControl.start(node);
@@ -153,6 +155,7 @@ test('a rebuild without a backup keeps the key ranges, the idempotency keys and 
     services: [{ outcome: 'recovered' }, { outcome: 'current' }],
     stuckInvocations: [],
   });
+  expectContinued(await readChains(cluster), truth);
   expect(await readRanges()).toEqual(ranges);
   expect(await readFeatures()).toEqual(features);
   // An invocation's id contains its partition key, so a call that ran again would have another id.
