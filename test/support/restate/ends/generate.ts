@@ -18,7 +18,7 @@ import type { Scenario } from './scenario.ts';
 const run = promisify(execFile);
 
 const PAYMENTS_PER_STEP = 20;
-/** A log-server saves the global tail that it was told every ten seconds. */
+/** A log-server saves its known global tail every ten seconds. */
 const TAIL_SAVED_MS = 11_000;
 
 /** Plays a scenario on a real cluster, kills all nodes, and saves their disks and the true chains in `disks`. */

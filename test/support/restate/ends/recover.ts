@@ -57,7 +57,7 @@ async function startWithoutMetadata(sandbox: RestateSandbox, { down }: Recovery)
   await sandbox.answers(running.length);
 }
 
-/** Gives a consent about a log only after the command has refused to go on without it. */
+/** Gives a consent about a log only after the command has refused to continue without it. */
 async function recover(
   sandbox: RestateSandbox,
   operator: Operator,
