@@ -120,7 +120,8 @@ steps:
         there will be two stores, and two clusters will write to the same logs.
       accept-unproven: >-
         Part of the plan could not be proven; the plan says which part, and which source would supply it. If its assumption
-        is wrong, records may be missing or hidden, or a service may have to be registered again.
+        is wrong, records may be missing, or a service may have to be registered again. If the end of a segment is wrong,
+        calls may run twice or never finish, and nodes may crash at every start.
       accept-loss: >-
         Records that exist only on unreachable log-servers are given up, even if they were acknowledged. To lose nothing,
         bring one of those nodes back with its directory instead.

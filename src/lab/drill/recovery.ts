@@ -12,6 +12,7 @@ import { beginPlaybook } from '../../guide/session.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import type { App } from '../../verbs/app.ts';
+import { readFinalVerdict } from '../../verbs/rebuild-metastore/restate/calculatedEnds.ts';
 import { type AnyPlan, decodePlanFile } from '../../verbs/savedPlans.ts';
 import { paths } from '../sandbox/layout.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
@@ -97,8 +98,11 @@ async function appliedSince(app: App, since: number): Promise<AnyPlan[]> {
   const applied: AnyPlan[] = [];
   for (const { runId, startedAt } of await store.list()) {
     if (startedAt < since) continue;
-    const { planJson } = await store.show(runId);
-    applied.push(decodePlanFile(`The plan of run ${runId}`, planJson).plan);
+    const { planJson, records } = await store.show(runId);
+    const { plan } = decodePlanFile(`The plan of run ${runId}`, planJson);
+    applied.push(
+      plan.kind === 'rebuild-registers' ? { ...plan, verdict: readFinalVerdict(plan, records) } : plan,
+    );
   }
   return applied;
 }

@@ -48,8 +48,7 @@ export function judgeRecovery(
   acknowledged: number,
 ): Told {
   const { expect, verdict, disasterAt } = words;
-  // The tails that the log-servers recorded before they died vary from run to run, and sometimes suffice for
-  // a proof.
+  // The records around the ends of the segments vary from run to run, and usually suffice for a proof.
   const isProven = expect.verdict === 'unproven' && verdict === 'proven' && lost.length === 0;
   const problems = [
     ...findWrongClaims(isProven ? { ...words, verdict: 'unproven' } : words, {

@@ -72,6 +72,27 @@ export function everywhere(
   return new Map(nodes.map((id) => [`http://n${id}/`, copies]));
 }
 
+/** The log-servers' report that a node of this generation has sequenced the loglet. A restore uses generation 0. */
+export function sequencedBy(generation: number, logId: number, index = 0): SetEvidence['sequencers'] {
+  return [{ logletId: makeLogletId(logId, index), nodeId: 1, sequencer: { id: 1, generation } }];
+}
+
+/** Evidence that one leader wrote these loglets of log 0 from LSN 1 on, and had to repeat no record. */
+export function writtenByOneLeader(...lengths: number[]): Pick<SetEvidence, 'records' | 'sequencers'> {
+  let sequenceNumber = 0n;
+  const records = lengths.map((length) =>
+    Array.from({ length }, (_, index) => ({
+      offset: BigInt(index + 1),
+      proposal: { epoch: 1n, sequenceNumber: sequenceNumber++ },
+      schedules: [],
+    })),
+  );
+  return {
+    records: new Map(records.map((own, index) => [makeLogletId(0, index), own])),
+    sequencers: sequencedBy(1, 0),
+  };
+}
+
 const value = (version: number, text: string): RegisterValue => ({
   version,
   bytes: new TextEncoder().encode(text),

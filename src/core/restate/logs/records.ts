@@ -51,6 +51,24 @@ export interface RecordContent extends RecordFacts {
   readonly invocations: readonly NamedInvocation[];
 }
 
+/** The number that a leader gives to each record that it proposes to its own partition. */
+export interface Proposal {
+  readonly epoch: bigint;
+  readonly sequenceNumber: bigint;
+}
+
+/** The parts of a record that show at which LSN it, or an earlier record, was committed. */
+export interface RecordEvidence {
+  readonly offset: bigint;
+  readonly proposal?: Proposal;
+  /** Identifies the call that the record submits. */
+  readonly submits?: string;
+  /** The calls that a decision of the scheduler runs, each with the LSN of the record that submitted it. */
+  readonly schedules: readonly { readonly call: string; readonly lsn: bigint }[];
+  /** The record may enable a feature of the partition, such as vqueues. */
+  readonly changesFeatures?: true;
+}
+
 /**
  * A partition stops permanently at a record that it cannot decode, so records are written only to versions
  * known to read them.

@@ -6,16 +6,7 @@ import { membersOf, showsExistence, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, type Problem, toServerId } from '../values.ts';
 import type { RebuiltSet } from './rebuildSet.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
-import { nodeIdAt, type SetEvidence } from './setEvidence.ts';
-
-/**
- * The repository's evidence that a log once reached `end` (exclusive), while this segment was its last one.
- */
-export interface BackedUpEnd {
-  readonly logId: number;
-  readonly end: bigint;
-  readonly segmentIndex: number;
-}
+import { type BackedUpEnd, nodeIdAt, type SetEvidence } from './setEvidence.ts';
 
 /** The logs of a set after they were compared with the repository. */
 export interface ComparedSet extends RebuiltSet {

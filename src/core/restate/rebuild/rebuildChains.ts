@@ -84,6 +84,8 @@ function rebuildLogs(
         answering,
         living,
         sequencers,
+        records: evidence.records ?? new Map(),
+        backedUpEnds: (evidence.backedUpEnds ?? []).filter((end) => end.logId === logId),
         otherwise: shape,
         ...(segments !== undefined && {
           chain: { segments: withoutHold(segments), from: copy?.set.name ?? 'a register' },

@@ -4,6 +4,7 @@ import type { Interval } from '../../ids.ts';
 import type { NodeIncarnation } from '../evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from '../logs/loglets.ts';
 import { isReplicated, type Loglet, type Problem, type Segment } from '../values.ts';
+import { calculateBases, type FoundLoglet } from './calculatedEnds.ts';
 import {
   assessLoglet,
   type LogEvidence,
@@ -11,7 +12,9 @@ import {
   type RebuiltLog,
   type RebuiltSegment,
   silentCouldHold,
+  type UndecidedEnds,
 } from './rebuiltLog.ts';
+import { reportUndecided } from './undecidedEnds.ts';
 
 /**
  * Rebuilds the chain of one log from a copy of the register and the contents of the log-servers.
@@ -19,9 +22,7 @@ import {
  *   1. Start from the register's chain, or from LSN 1 of segment 0.
  *   2. Walk on to the last loglet that exists. This completes a stale chain. Raising the version of an
  *      incomplete chain would hide segments in which records are being acknowledged.
- *   3. Compute each base: next base = base + (tail − 1). A sealed tail is the highest stored offset that may
- *      have been acknowledged. It is proven only if the nodes were told of it, because local tails
- *      over-report, and so may a seal that lost a race.
+ *   3. Calculate the bases that the register does not state; see `calculatedEnds.ts`.
  *   4. Leave out empty loglets (chains are keyed by base) and leading segments that are fully trimmed.
  *   5. Compare the segment ends in the register with the records that the loglets hold.
  */
@@ -40,6 +41,7 @@ class Walk {
   readonly #lost: Interval[] = [];
   #segments: RebuiltSegment[] = [];
   #completed = 0;
+  #undecided: RebuiltLog['undecided'];
 
   constructor(evidence: LogEvidence) {
     this.#evidence = evidence;
@@ -64,7 +66,7 @@ class Walk {
   onward(): void {
     const last = this.#segments.at(-1)?.segment;
     const until = this.#lastExisting();
-    let index = last === undefined ? 0 : last.index + 1;
+    const index = last === undefined ? 0 : last.index + 1;
     if (index > until) return;
     if (last?.kind === 'other') {
       this.#report(
@@ -74,81 +76,61 @@ class Walk {
       );
       return;
     }
-    let base = last === undefined ? 1n : this.#closeLast(last);
-    for (; index <= until; index += 1) {
-      const observed = this.#assess(index);
-      const tail = index === until ? undefined : this.#settledTail(index, observed, base);
-      base = this.#add(index, base, observed, tail);
+    // A seal marker states the next base. Otherwise the register's last segment has an end to calculate too.
+    const open = last?.kind === 'replicated' ? this.#segments.at(-1) : undefined;
+    const from = open?.segment.index ?? index;
+    const loglets = Array.from({ length: until + 1 - from }, (_, at) => this.#describe(from + at));
+    const { bases, unplaced, undecided } = calculateBases(last?.base, loglets);
+    this.#segments = this.#segments.filter((one) => one !== open && one.segment.kind !== 'sealed');
+    for (const [at, base] of bases.entries()) {
+      const found = at === 0 && open !== undefined ? open : this.#find(from + at, base);
+      const end = bases[at + 1];
+      // An empty segment would share its base with its successor, and a chain allows only one segment for each
+      // base.
+      if (end === base) this.#drop(found, 'empty');
+      else this.#segments.push(end === undefined ? found : { ...found, end });
     }
-    this.#dropTrimmed();
+    this.#completed = this.#segments.filter((one) => one.from === 'loglets').length;
+    this.#dropTrimmed(unplaced === 0 ? 0 : from + unplaced);
+    if (undecided !== undefined) this.#reportUndecided(undecided, loglets);
   }
 
-  /**
-   * Sets the end of the register's last segment, and removes its seal marker to make room for the segments
-   * that follow.
-   */
-  #closeLast(last: Segment): bigint {
-    this.#segments = this.#segments.filter((one) => one.segment.kind !== 'sealed');
-    const closed = this.#segments.at(-1);
-    if (last.kind === 'sealed' || closed?.observed === undefined) return last.base;
-    const tail = this.#settledTail(closed.segment.index, closed.observed, closed.segment.base);
-    const end = closed.segment.base + tail - 1n;
-    this.#segments = [...this.#segments.slice(0, -1), { ...closed, end }];
-    // An empty segment would share its base with its successor, and a chain allows only one segment for each
-    // base.
-    if (tail === 1n) this.#drop(this.#segments.pop(), 'empty');
-    return end;
-  }
-
-  /**
-   * Chooses the highest tail that may have been acknowledged, because a lower one could give up acknowledged
-   * records. Two other tails could be too low:
-   *
-   *   - The tail that the nodes were told lags after a restart.
-   *   - The tail on a write quorum of the answering nodes omits records whose write quorum included a lost
-   *     node.
-   *
-   * If the chosen tail is too high, all later records get wrong LSNs; see `calculatedEnds.ts`.
-   */
-  #settledTail(index: number, { bounds, answering }: LogletStatus, base: bigint): bigint {
-    const { told, reachable, highest } = bounds;
-    if (highest === told) return told;
-    const name = logletName(makeLogletId(this.#evidence.logId, index));
-    const upTo =
-      highest === undefined
-        ? 'an unknown position (unreachable nodes could hold more)'
-        : `${base + highest - 1n}`;
-    this.#report(
-      'unproven',
-      `Loglet ${name} ends between ${base + told - 1n} and ${upTo}, ` +
-        `according to ${answering.join(', ') || 'no node'}. The plan uses ${base + reachable - 1n}, ` +
-        'which keeps every record on these nodes that may have been acknowledged. ' +
-        'The starts of all later segments are calculated from this end.',
-      this.#assess(index).wouldSettle,
+  #describe(index: number): FoundLoglet {
+    const { logId, records, sequencers, backedUpEnds } = this.#evidence;
+    const logletId = makeLogletId(logId, index);
+    const [archived] = backedUpEnds.flatMap(({ segmentIndex, segmentBase: base, end }) =>
+      segmentIndex === index && base !== undefined ? { base, end } : [],
     );
-    return reachable;
+    return {
+      logletId,
+      observed: this.#assess(index),
+      records: records.get(logletId) ?? [],
+      sequencer: sequencers.get(logletId),
+      archived,
+    };
   }
 
-  #add(index: number, base: bigint, observed: LogletStatus, tail: bigint | undefined): bigint {
+  #reportUndecided(undecided: UndecidedEnds, loglets: readonly FoundLoglet[]): void {
+    const { logId, nodes, answering, living } = this.#evidence;
+    const waiting = nodes.filter(({ id }) => answering.has(id) && !living.has(id)).map(({ name }) => name);
+    const wouldSettle = loglets.flatMap(({ observed }) => observed.wouldSettle);
+    const problem = reportUndecided(undecided, { logId, waiting, wouldSettle });
+    this.#problems.push(problem);
+    this.#undecided = { ...undecided, problem };
+  }
+
+  /** Describes a segment that no register lists. */
+  #find(index: number, base: bigint): RebuiltSegment {
     const { logId, otherwise, sequencers } = this.#evidence;
     const logletId = makeLogletId(logId, index);
-    if (tail === 1n) {
-      this.#dropped.push({ logletId, because: 'empty' });
-      return base;
-    }
-    const end = tail === undefined ? undefined : base + tail - 1n;
     const reported = sequencers.get(logletId);
     const sequencer = reported ?? this.#guessedSequencer();
-    const segment: Segment = { kind: 'replicated', index, base, logletId, sequencer, ...otherwise };
-    this.#segments.push({
-      segment,
-      from: 'loglets' as const,
-      observed,
-      ...(end !== undefined && { end }),
+    return {
+      segment: { kind: 'replicated', index, base, logletId, sequencer, ...otherwise },
+      from: 'loglets',
+      observed: this.#assess(index),
       ...(reported === undefined && { isSequencerGuessed: true as const }),
-    });
-    this.#completed += 1;
-    return end ?? base;
+    };
   }
 
   /**
@@ -165,19 +147,20 @@ class Walk {
     return { id, generation: living.has(id) ? Math.max(1, generation - 1) : generation };
   }
 
-  /** A register does not keep fully trimmed segments, except for the last one. */
-  #dropTrimmed(): void {
-    while (this.#segments.length > 1) {
-      const [head] = this.#segments;
-      if (head?.from !== 'loglets' || head.observed === undefined || head.end === undefined) return;
-      if (head.segment.base + head.observed.trimPoint < head.end) return;
-      this.#drop(this.#segments.shift(), 'trimmed');
-    }
+  /**
+   * A register does not keep fully trimmed segments, except for the last one. Those before the index `firstPlaced`
+   * are left out even if a register lists them, because their ends are unknown.
+   */
+  #dropTrimmed(firstPlaced: number): void {
+    const isTrimmed = ({ segment, from, observed, end }: RebuiltSegment): boolean =>
+      segment.index < firstPlaced ||
+      (from === 'loglets' && end !== undefined && segment.base + (observed?.trimPoint ?? 0n) >= end);
+    const count = this.#segments.findIndex((one) => !isTrimmed(one));
+    for (const trimmed of this.#segments.splice(0, count)) this.#drop(trimmed, 'trimmed');
   }
 
-  #drop(dropped: RebuiltSegment | undefined, because: 'empty' | 'trimmed'): void {
-    if (dropped?.segment.kind !== 'replicated') return;
-    this.#dropped.push({ logletId: dropped.segment.logletId, because });
+  #drop({ segment }: RebuiltSegment, because: 'empty' | 'trimmed'): void {
+    if (isReplicated(segment)) this.#dropped.push({ logletId: segment.logletId, because });
   }
 
   /**
@@ -230,6 +213,7 @@ class Walk {
       ...(last !== undefined && findAtRisk(last)),
       lost: this.#lost,
       completed: this.#completed,
+      ...(this.#undecided && { undecided: this.#undecided }),
       problems: this.#problems,
     };
   }

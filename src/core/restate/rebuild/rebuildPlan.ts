@@ -12,6 +12,7 @@ import {
 import { applicationLossSchema } from '../application/application.ts';
 import { STORE_KINDS } from '../evidence.ts';
 import { CHAINS } from '../values.ts';
+import { UNKNOWN_CODES } from './rebuildSet.ts';
 
 export const registerVersionSchema = z.number().int().min(0).max(0xffff_ffff);
 const segmentSchema = z.strictObject({
@@ -62,6 +63,8 @@ export const restateLogSchema = z.strictObject({
    * partitions have already seen.
    */
   fillers: z.strictObject({ logletId: z.string(), count: positionSchema }).exactOptional(),
+  /** The loglets whose start or end is a guess, because the evidence does not decide it. */
+  undecided: z.array(z.string()).min(1).exactOptional(),
   problems: z.array(z.string()),
   wouldSettle: z.array(z.array(serverIdSchema)),
   orphans: z.array(z.never()),
@@ -106,6 +109,22 @@ export const plannedNodeSchema = z.strictObject({
   restart: z.literal(true).exactOptional(),
 });
 export type PlannedNode = Frozen<z.infer<typeof plannedNodeSchema>>;
+
+/** A fact that the surviving evidence does not contain; see `Unknown`. */
+export const unknownSchema = z.strictObject({
+  /** Absent in plans of earlier releases. */
+  code: z.enum(UNKNOWN_CODES).exactOptional(),
+  guess: z.string().exactOptional(),
+  what: z.string(),
+  consequence: z.string(),
+  supply: z.string(),
+  guessed: z.boolean(),
+  mayBeMissing: z.literal(true).exactOptional(),
+});
+
+export const frozenElectionsSchema = z.array(
+  z.strictObject({ partitionId: z.number().int().min(0), reason: z.string() }),
+);
 
 /** The parts of a plan that say what a rebuild writes, and on which nodes. */
 export interface SetRebuild {

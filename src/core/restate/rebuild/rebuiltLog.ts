@@ -6,8 +6,9 @@ import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSea
 import type { ApplicationLoss } from '../application/application.ts';
 import type { NodeIncarnation, ScatteredCopy } from '../evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from '../logs/loglets.ts';
+import type { RecordEvidence } from '../logs/records.ts';
 import { type ClusterNode, type Loglet, type Problem, type Segment, toServerId } from '../values.ts';
-import type { ArchivedTail } from './setEvidence.ts';
+import type { ArchivedTail, BackedUpEnd } from './setEvidence.ts';
 
 /** A chain from a copy of the register. */
 interface KnownChain {
@@ -32,6 +33,27 @@ export interface LogEvidence {
    */
   readonly otherwise: LogletShape;
   readonly sequencers: ReadonlyMap<bigint, NodeIncarnation>;
+  /** The records that were read of each loglet. */
+  readonly records: ReadonlyMap<bigint, readonly RecordEvidence[]>;
+  readonly backedUpEnds: readonly BackedUpEnd[];
+}
+
+/** The ends of a log's segments that the evidence does not decide, although LSNs depend on them. */
+export interface UndecidedEnds {
+  readonly cause:
+    | 'contradicted'
+    | 'unreachable'
+    | 'unread'
+    | 'unknown start'
+    | 'only the sum'
+    | 'no later call'
+    | 'no decisions';
+  /** The loglets whose length is not known. */
+  readonly ends: readonly bigint[];
+  /** These loglets, and those whose base is not known. */
+  readonly loglets: readonly bigint[];
+  /** The loglets whose records may decide. */
+  readonly toSearch: readonly bigint[];
 }
 
 export interface RebuiltSegment {
@@ -41,7 +63,7 @@ export interface RebuiltSegment {
    * The source of the segment:
    *
    *   - `register`: a register lists it.
-   *   - `loglets`: it was found on the log-servers, and its base is the sum of the preceding tails.
+   *   - `loglets`: it was found on the log-servers, and its base was calculated.
    *   - `archive`: the recovery copies its records from the record archive and from the surviving nodes.
    *   - `fillers`: the recovery writes it.
    */
@@ -85,6 +107,8 @@ export interface RebuiltLog {
    * partition.
    */
   readonly fillers?: { readonly logletId: bigint; readonly count: bigint };
+  /** `problem` is also among the log's problems. */
+  readonly undecided?: UndecidedEnds & { readonly problem: Problem };
   /** How many segments the register did not have. */
   readonly completed: number;
   readonly problems: readonly Problem[];
@@ -196,7 +220,10 @@ export interface ScatteredAnswer {
 
 /** The bounds that the answers place on the tail of a sealed loglet. Positions are relative to the loglet. */
 interface TailBounds {
-  /** The highest tail that any copy was told. No successful seal ended the loglet below this position. */
+  /**
+   * The highest tail that any copy was told. It proves no end, because a node that opens a sealed loglet searches for
+   * its tail again, and then reports any records beyond the end as committed.
+   */
   readonly told: Position;
   /**
    * Every record below it was acknowledged or was completed by a seal, possibly one that lost the race to
@@ -214,7 +241,7 @@ interface TailBounds {
 
 /**
  * Computes the bounds on a loglet's tail. `first` is the loglet's first position. If the loglet was sealed on
- * a seal quorum, its tail lies between `told` and `highest`.
+ * a seal quorum, its tail is at most `highest`.
  *
  * A seal takes the highest local tail among its responders and completes the records below it. A record that
  * no commit quorum can hold is therefore not below the tail.

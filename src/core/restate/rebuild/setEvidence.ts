@@ -9,6 +9,7 @@ import type {
   ScatteredCopy,
   SequencerStatus,
 } from '../evidence.ts';
+import type { RecordEvidence } from '../logs/records.ts';
 import { HOLD_REASON } from '../nodes/inspection.ts';
 import type { IdentityEvidence, ObservedNode } from '../nodes/nodeTable.ts';
 import type { SignOfLife } from '../nodes/signsOfLife.ts';
@@ -35,6 +36,9 @@ export interface SetEvidence extends IdentityEvidence {
   /** What partition stores have applied, the epoch of the last leader included. */
   readonly replicas?: readonly ReplicaStatus[];
   readonly sequencers?: readonly SequencerStatus[];
+  /** The records that were read to decide the ends that no register states, by loglet. */
+  readonly records?: ReadonlyMap<bigint, readonly RecordEvidence[]>;
+  readonly backedUpEnds?: readonly BackedUpEnd[];
   /** Whether each partition answers its clients. Present if a metadata store is serving. */
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
   /** Partitions for which a recovery's verification has just timed out. */
@@ -60,6 +64,17 @@ export interface SetEvidence extends IdentityEvidence {
      */
     readonly lost?: readonly string[];
   };
+}
+
+/**
+ * The repository's evidence that a log once reached `end` (exclusive), while this segment was its last one.
+ */
+export interface BackedUpEnd {
+  readonly logId: number;
+  readonly end: bigint;
+  readonly segmentIndex: number;
+  /** Present if the evidence comes from the archive, which can be ahead of every backup of the chains. */
+  readonly segmentBase?: bigint;
 }
 
 /** Committed records of one log that were verified in the record archive. */

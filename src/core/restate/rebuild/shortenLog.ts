@@ -71,7 +71,8 @@ export function shortenLog(log: RebuiltLog, survivors: Survivors): RebuiltLog {
     from: 'loglets',
   });
   const problems = [
-    ...log.problems.filter(({ weighs }) => weighs === 'contradiction'),
+    // The cut settles every doubt about the log's last records, but none about the LSNs of the earlier ones.
+    ...log.problems.filter((one) => one.weighs === 'contradiction' || one === log.undecided?.problem),
     describeCut(survivors, logId, end),
   ];
   const { atRisk: _, ...rest } = log;

@@ -1,5 +1,13 @@
-import { isInvocationId } from '../../../core/restate/application/invocationId.ts';
-import type { NamedInvocation, RecordContent, RecordFacts } from '../../../core/restate/logs/records.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { isInvocationId, parseResourceId } from '../../../core/restate/application/invocationId.ts';
+import type {
+  NamedInvocation,
+  Proposal,
+  RecordContent,
+  RecordEvidence,
+  RecordFacts,
+  StoredRecord,
+} from '../../../core/restate/logs/records.ts';
 import { RULES, SCHEMA, type Value } from '../../../core/restate/values.ts';
 import { ByteReader, Message } from './bilrost.ts';
 import { findMember, findRoot, isMap, type LazyValue, readMember, toPath } from './flexbufferReader.ts';
@@ -17,6 +25,7 @@ export const CODEC = { flexbuffers: 2, bilrost: 6, headerAndCommand: 7 } as cons
 /** The numbers of commands in a header. */
 export const COMMAND = {
   announceLeader: 1,
+  versionBarrier: 2,
   patchState: 4,
   terminate: 5,
   invoke: 8,
@@ -75,6 +84,7 @@ const NAMED_COMMANDS = (
     ['Invoke', COMMAND.invoke],
     ['InvokerEffect', COMMAND.invokerEffect],
     ['PatchState', COMMAND.patchState],
+    ['VersionBarrier', COMMAND.versionBarrier],
     ['VQSchedulerDecisions', COMMAND.schedulerDecisions],
   ] as const
 ).map(([name, number]) => ({ name, number, path: toPath('command', name) }));
@@ -89,12 +99,6 @@ export function readCommandName(body: Uint8Array): (typeof NAMED_COMMANDS)[numbe
     const command = Number(new Message(new ByteReader(body.subarray(1)).lengthPrefixed()).number(2));
     return NAMED_COMMANDS.find(({ number }) => number === command)?.name;
   });
-}
-
-/** The number that a leader gives to each record that it proposes to its own partition. */
-export interface Proposal {
-  readonly epoch: bigint;
-  readonly sequenceNumber: bigint;
 }
 
 /** The variant of a header's deduplication field that marks a proposal. */
@@ -117,10 +121,46 @@ export function decodeProposal(body: Uint8Array): Proposal | undefined {
   });
 }
 
+/** Returns `undefined` for a record that is damaged or in an unknown format. */
+export function decodeEvidence({
+  offset,
+  body,
+}: Pick<StoredRecord, 'offset' | 'body'>): RecordEvidence | undefined {
+  return readEnvelope(body, ({ readCommand, readBytes }) => {
+    const name = readCommandName(body);
+    const common = { offset, schedules: [], ...omitUndefined({ proposal: decodeProposal(body) }) };
+    if (name === 'VersionBarrier') return { ...common, changesFeatures: true as const };
+    if (name === 'VQSchedulerDecisions') return { ...common, schedules: decodeRuns(readBytes()) };
+    if (name !== 'Invoke') return common;
+    const id = recordIn(readCommand()).invocation_id;
+    if (!isInvocationId(id)) throw new RangeError('the call has no id');
+    return { ...common, submits: Buffer.from(parseResourceId(id)).reverse().toString('hex') };
+  });
+}
+
+/** The tags on the way from the scheduler's decisions to the key of each queue entry that it runs. */
+const IN_DECISIONS = { queues: 1, actions: 1, run: 1, key: 1 } as const;
+const IN_ENTRY_KEY = { lsn: 3, id: 4, bytesOfId: 2 } as const;
+
+/** The scheduler identifies a call by the 16 bytes that follow the partition key in its id. */
+function decodeRuns(decisions: Uint8Array): RecordEvidence['schedules'] {
+  return new Message(decisions)
+    .messages(IN_DECISIONS.queues)
+    .flatMap((queue) => queue.messages(IN_DECISIONS.actions))
+    .filter((action) => action.has(IN_DECISIONS.run))
+    .map((action) => action.message(IN_DECISIONS.run).message(IN_DECISIONS.key))
+    .map((key) => ({
+      call: Buffer.from(key.message(IN_ENTRY_KEY.id).bytes(IN_ENTRY_KEY.bytesOfId)).toString('hex'),
+      lsn: key.number(IN_ENTRY_KEY.lsn),
+    }));
+}
+
 interface Envelope {
   readonly facts: RecordFacts;
   readonly isCall: () => boolean;
   readonly readCommand: () => Value | undefined;
+  /** Returns a command that is encoded in bilrost. */
+  readonly readBytes: () => Uint8Array;
 }
 
 function readEnvelope<T>(body: Uint8Array, read: (envelope: Envelope) => T): T | undefined {
@@ -144,10 +184,16 @@ function openFlexbufferEnvelope(body: Uint8Array): Envelope {
   const sequenceNumber = sender === undefined ? undefined : readMember(dedup, IN_DEDUP.sequenceNumber);
   const isMessage = typeof sender === 'bigint' && typeof sequenceNumber === 'bigint';
   const facts = effect === undefined ? decodeNamedCommand(command) : decodeEffect(effect);
+  const readCommand = (): Value | undefined => Object.values(recordIn(readMember(command)))[0];
   return {
     facts: isMessage ? { message: { sender: Number(sender), sequenceNumber }, ...facts } : facts,
     isCall: () => IN_COMMAND.calls.some((path) => findMember(command, path) !== undefined),
-    readCommand: () => Object.values(recordIn(readMember(command)))[0],
+    readCommand,
+    readBytes: () => {
+      const bytes = readCommand();
+      if (bytes instanceof Uint8Array) return bytes;
+      throw new RangeError('the command is in an unknown format');
+    },
   };
 }
 
@@ -175,6 +221,7 @@ function openHeaderEnvelope(body: Uint8Array): Envelope {
     facts: message ? { message, ...facts } : facts,
     isCall: () => command === COMMAND.invoke || command === COMMAND.proxyThrough,
     readCommand: () => readMember(openPayload(codec, payload)),
+    readBytes: () => payload,
   };
 }
 

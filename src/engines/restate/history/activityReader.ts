@@ -1,7 +1,8 @@
 import type { RegisterValue } from '../../../core/registerSet.ts';
+import type { Proposal } from '../../../core/restate/logs/records.ts';
 import type { Activity } from '../../../core/restate/objects/objectCalls.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-import { decodeFacts, decodeProposal, type Proposal } from '../format/envelope.ts';
+import { decodeFacts, decodeProposal } from '../format/envelope.ts';
 import { listDeployments } from '../format/services.ts';
 import { decodeActivity } from './activity.ts';
 

@@ -58,6 +58,25 @@ export async function awaitNodesJoined(
   return findMissing(await pollNodes(context, (nodes) => findMissing(nodes).length === 0));
 }
 
+/** A node that keeps exiting has another problem, which the wait for the nodes reports. */
+const STARTS = 3;
+
+/** Waits until these nodes are up, and starts each one that exits on the way. */
+export async function startExited(context: RestateContext, expected: readonly NodeLocation[]): Promise<void> {
+  const { processControl } = context;
+  const findExited = (nodes: readonly NodeEvidence[]) =>
+    expected.filter(({ address }) => identAt(nodes, address) === undefined);
+  const areUp = (nodes: readonly NodeEvidence[]) =>
+    expected.every(({ address }) => identAt(nodes, address)?.status === 'ALIVE');
+  for (let starts = 0; starts < STARTS; starts += 1) {
+    const exited = findExited(
+      await pollNodes(context, (nodes) => areUp(nodes) || findExited(nodes).length > 0),
+    );
+    if (exited.length === 0) return;
+    for (const { name } of exited) await processControl.start(locateNode(processControl.locations, name));
+  }
+}
+
 export const missingStepSchema = z.array(z.string());
 
 /**

@@ -1,5 +1,5 @@
 import { DrError, isPortError } from '../../../core/errors.ts';
-import type { BackedUpEnd } from '../../../core/restate/rebuild/backedUp.ts';
+import type { BackedUpEnd } from '../../../core/restate/rebuild/setEvidence.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';
@@ -146,7 +146,9 @@ async function readData(
   const continued = histories.filter((history) => refs.some((ref) => mayBeTakenDuring(ref, history)));
   const times = [...continued.map(({ completeUntil = 0 }) => completeUntil), ...refs.map(({ at }) => at)];
   const ends = (histories.at(-1)?.logs ?? []).flatMap(({ logId, next, last }) =>
-    last === undefined ? [] : { logId, end: next, segmentIndex: last.segmentIndex },
+    last === undefined
+      ? []
+      : { logId, end: next, segmentIndex: last.segmentIndex, segmentBase: last.segmentBase },
   );
   return { ends, until: times.length === 0 ? undefined : times.reduce((a, b) => Math.max(a, b)) };
 }

@@ -11,7 +11,7 @@ import {
   withSequencers,
 } from '../../../core/restate/rebuild/sequencers.ts';
 import { CHAINS, type Chains, NODES, toServerId } from '../../../core/restate/values.ts';
-import { pollUntil, retry } from '../../../system/retry.ts';
+import { pollUntil, retry, type Schedule } from '../../../system/retry.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes } from '../format/decode.ts';
 import { patchChains, patchFeatures, patchNodes } from '../format/encode.ts';
 import type { SavedSet } from '../registers/fill.ts';
@@ -54,14 +54,15 @@ export async function correctSequencers(input: SavedSet, names: readonly string[
  * deadline passes. A server reports a loglet only once the tables can be queried and the loglet has been
  * requested.
  */
-async function askSequencers(
+export async function askSequencers(
   input: SavedSet,
   loglets: readonly bigint[],
+  schedule: Schedule = RETRYING,
 ): Promise<readonly SequencerStatus[]> {
   const { cluster, clock } = input;
   const nodes = liveNodes(input.plan).flatMap(({ id, address }) => (id === undefined ? [] : { id, address }));
   let observed: readonly SequencerStatus[] = [];
-  await pollUntil(clock, RETRYING, async () => {
+  await pollUntil(clock, schedule, async () => {
     const asked = await findResponders(cluster, nodes, loglets);
     observed = (await cluster.sequencers()) ?? [];
     const reported = new Set(observed.map(({ logletId, nodeId }) => `${logletId} ${toServerId(nodeId)}`));

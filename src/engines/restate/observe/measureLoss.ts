@@ -1,6 +1,6 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { ignorePortError, isPortError } from '../../../core/errors.ts';
 import {
   type Cut,
   LossScan,
@@ -21,6 +21,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { RecordAccess, RestateCluster } from '../cluster.ts';
 import { decodeRecord } from '../format/envelope.ts';
 import { decodeProducedEvent } from '../format/producers.ts';
+import { MergingReader } from './mergingReader.ts';
 
 /**
  * Bounds the time and the memory that a plan takes. The logs share it equally, and each log's newest records
@@ -132,12 +133,14 @@ type RawRecord = Pick<StoredRecord, 'createdAt' | 'body'> & { readonly lsn: bigi
 
 /** Reads a log from newest to oldest, merging what each surviving log-server holds. */
 class BackwardReader {
-  /** Keyed by address. A log-server that failed once is not asked again. */
-  readonly failures = new Map<string, string>();
+  readonly failures: ReadonlyMap<string, string>;
   readonly #input: ScanInput;
+  readonly #reader: MergingReader;
 
   constructor(input: ScanInput) {
     this.#input = input;
+    this.#reader = new MergingReader(input.records);
+    this.failures = this.#reader.failures;
   }
 
   async *read(log: RebuiltLog, tail: bigint): AsyncGenerator<ScannedRecord | Gap> {
@@ -194,32 +197,13 @@ class BackwardReader {
         .map((copy) => ({ address, ...copy })),
     );
     if (holders.length === 0) return;
+    const addresses = holders.map(({ address }) => address);
     const first = holders.map(({ trimPoint }) => trimPoint + 1n).reduce(smallest);
     const last = smallest(end - base, holders.map(({ localTail }) => localTail - 1n).reduce(largest));
     for (let to = last; to >= first; to -= CHUNK) {
       const from = largest(to - CHUNK + 1n, first);
-      const found = new Map<bigint, StoredRecord>();
-      for (const { address } of holders) {
-        if (BigInt(found.size) > to - from) break;
-        for (const record of await this.#readRange(address, { logletId, from, to }))
-          found.set(record.offset, record);
-      }
-      yield* [...found.values()].sort((a, b) => Number(b.offset - a.offset));
+      yield* (await this.#reader.read(addresses, { logletId, from, to })).reverse();
     }
-  }
-
-  async #readRange(address: string, range: Parameters<RecordAccess['read']>[1]): Promise<StoredRecord[]> {
-    const records: StoredRecord[] = [];
-    const failure = await attempt(async () => {
-      for (let { from } = range; from <= range.to && !this.failures.has(address); ) {
-        const batch = await this.#input.records.read(address, { ...range, from });
-        records.push(...batch.records);
-        if (batch.next <= from) break;
-        from = batch.next;
-      }
-    });
-    if (isPortError(failure)) this.failures.set(address, failure.message);
-    return records;
   }
 }
 

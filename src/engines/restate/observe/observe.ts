@@ -10,9 +10,14 @@ import type {
 } from '../../../core/restate/evidence.ts';
 import { judgeAppends } from '../../../core/restate/logs/workingCopies.ts';
 import { identify, type ObservedNode } from '../../../core/restate/nodes/nodeTable.ts';
+import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
-import { type SetEvidence, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
-import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import {
+  type BackedUpEnd,
+  type SetEvidence,
+  sameAddress,
+} from '../../../core/restate/rebuild/setEvidence.ts';
+import { EPOCH_PREFIX, PARTITIONS } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -20,9 +25,11 @@ import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { EtcdRemains } from '../../metastore/restateRemains.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeSet } from '../format/decode.ts';
+import { decodedOrUndefined, decodePartitionTable, decodeSet } from '../format/decode.ts';
+import { type Handover, readHandover } from '../registers/placeholders.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
+import { observeEnds } from './observeEnds.ts';
 import { logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
 
@@ -37,6 +44,8 @@ export interface RestateExtra {
   readonly skipsRemoteDirectories?: boolean;
   /** Set by routine checks, which ask the log-servers only for loglets that no query has reported. */
   readonly limitsLogletRequests?: boolean;
+  /** How far the repository shows the logs to have reached. */
+  readonly backedUpEnds?: readonly BackedUpEnd[] | undefined;
   /** Set if the plan builds the registers of an inspection, which give up no records. */
   readonly isInspection?: boolean;
   /**
@@ -62,6 +71,10 @@ export interface RestateObservation {
     readonly registers: RegisterSet;
     readonly health: MetaStoreHealth;
   };
+  /** Present if a rebuild has written placeholders, and has not finished. */
+  readonly handover?: Handover | undefined;
+  /** False if a log-server has failed to return the records around an end that no register states. */
+  readonly isEveryEndRead: boolean;
   /** Full sentences about evidence that was found but is not used. */
   readonly damaged: readonly string[];
   /** Whether the evidence includes backups whose author cannot be verified. */
@@ -79,8 +92,12 @@ export async function observeRestate(
   const store = remains?.chosen?.contents
     ? { ...ownStore, registers: remains.chosen.contents.registers }
     : ownStore;
+  const isWithheld = withholdsPartitions(
+    decodedOrUndefined(ownStore.registers.get(PARTITIONS), decodePartitionTable),
+  );
   const [partitions, replicas, sequencers, { markers, unreadable }, signsOfLife] = await Promise.all([
-    cluster.partitions(),
+    // Restate's query panics if there are no partitions.
+    isWithheld ? [] : cluster.partitions(),
     cluster.replicas(),
     cluster.sequencers(),
     extra.skipsRemoteDirectories && processControl.through
@@ -96,7 +113,10 @@ export async function observeRestate(
   const liveSets = live.map(({ set }) => set);
   const { identity } = identify({ configured, sets: liveSets, markers: marked });
   const backups = await observeBackups(deps, extra, identity?.fingerprint);
-  const all = [...live, ...backups.found.map(({ name, set }) => decodeSet('backup', name, set))];
+  const handover = readHandover(store.registers);
+  const handedOver = handover ? [{ name: 'the unfinished rebuild', set: handover.registers }] : [];
+  const copies = [...backups.found, ...handedOver].map(({ name, set }) => decodeSet('backup', name, set));
+  const all = [...live, ...copies];
   const sets = all.map(({ set }) => set);
   const stored = extra.limitsLogletRequests
     ? await observeLogletsRoutinely(cluster, { nodes, sets, inMemory: sequencers ?? [] })
@@ -105,16 +125,17 @@ export async function observeRestate(
         isWhole: extra.stated.lost !== undefined,
       });
   const defaultFeatures = sets.some((set) => set.nodes) ? undefined : await cluster.defaultFeatures();
-  const found: SetEvidence = {
+  const unread: SetEvidence = {
     configured,
     sets,
     markers: marked,
     observed,
     stored,
     signsOfLife,
-    ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures }),
+    ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures, backedUpEnds: extra.backedUpEnds }),
     stated: extra.stated,
   };
+  const { evidence: found, failures: endFailures } = await observeEnds(cluster, unread);
   // If nodes are given up, every partition gets a new leader anyway.
   const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
   const archive =
@@ -126,18 +147,20 @@ export async function observeRestate(
     ...(isAsked && { answers: await observeAnswers(cluster, found) }),
     ...(loss !== undefined && { losses: loss.losses, archived }),
   };
-  const unread = (loss?.failures ?? []).map((failure) => `Surviving records could not be read: ${failure}.`);
+  const failures = [...new Set([...endFailures, ...(loss?.failures ?? [])])];
   return {
     evidence,
     nodes,
     store,
     locations,
     controlledBy,
+    handover,
+    isEveryEndRead: endFailures.length === 0,
     damaged: [
       ...unreadable,
       ...backups.problems,
       ...all.flatMap(({ damaged }) => damaged),
-      ...unread,
+      ...failures.map((failure) => `Surviving records could not be read: ${failure}.`),
       ...unarchived,
     ],
     usesUnsigned: backups.found.length + archived.size > 0 && deps.backups?.repository.signed === undefined,

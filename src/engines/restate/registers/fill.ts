@@ -131,8 +131,6 @@ export async function replaceAll(
     const { action, before = null } = plan.registers.find((one) => one.key === key) ?? {};
     if (action !== 'write') continue;
     const epoch = epochIn(key, value);
-    // A placeholder that an interrupted run has left is not written again.
-    if (value.version === before) continue;
     let put = await store.compareAndSet(key, before ?? undefined, value);
     // Leader elections continue meanwhile, and each one writes an epoch. The later of two epochs wins,
     // regardless of who wrote it.

@@ -9,11 +9,8 @@ import { again } from '../restate.ts';
 import type { RestateScenario, RestateScene } from '../scenario.ts';
 import { PROVEN } from '../truth.ts';
 
-/**
- * Restarted log-servers no longer report the sealed tail that they were told. A segment therefore ends after
- * the last record that may have been acknowledged, and the verdict is `unproven`.
- */
-const UNTOLD = { verdict: 'unproven', loss: 'none' } as const;
+/** No register states the last ends, and the records do not always decide them. */
+const MAY_BE_UNDECIDED = { verdict: 'unproven', loss: 'none' } as const;
 
 /**
  * The usual setting of a Restate drill: one kind of metadata store, and calls that continue during the
@@ -83,7 +80,7 @@ export const restateNaiveProvision: RestateScenario = {
     deployments: 'wait',
   }),
   byHand: (scene) => scene.bank.redeploy(),
-  expect: UNTOLD,
+  expect: MAY_BE_UNDECIDED,
 };
 
 export const restateStaleBackup: RestateScenario = {
@@ -100,7 +97,7 @@ export const restateStaleBackup: RestateScenario = {
     rebuild: 'wait',
     ...consents('rebuild', 'accept-unproven', logs),
   }),
-  expect: UNTOLD,
+  expect: MAY_BE_UNDECIDED,
 };
 
 export const restateSilentLogServers: RestateScenario = {

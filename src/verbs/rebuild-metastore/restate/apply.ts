@@ -11,11 +11,13 @@ import {
   newEtcdSteps,
   VERIFY_MEMBERS,
 } from '../../../engines/metastore/newCluster/steps.ts';
+import { startExited } from '../../../engines/restate/nodes/nodeControl.ts';
 import { startNodeStep, stopNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { disableLostNodes } from '../../../engines/restate/observe/corrections.ts';
 import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts';
 import { assertAllReachable, awaitJoined, fillStore } from '../../../engines/restate/registers/fill.ts';
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
+import { withPlaceholders } from '../../../engines/restate/registers/placeholders.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
@@ -93,7 +95,7 @@ function inPlaceSteps(
       // seal that held the log. If the lost nodes were already disabled, the partition could repair that
       // loglet and read past the log's new end.
       postponed: () => (wasInspected() ? NODES : undefined),
-      withholdsPartitions: () => checksEnds(plan, saved),
+      withholdsPartitions: () => checksEnds(saved),
     }),
     ...calculatedEndsSteps(plan, saved),
     ...restartSteps(plan, ' as written', whyRestarted(plan), isRestarted),
@@ -272,8 +274,10 @@ function etcdSteps(
     name: 'fill',
     summary: summarizeFill(plan),
     describe: describeFill(plan),
-    run: async ({ into, plan, keep, keptAs, clock }) =>
-      fillStore(into, { plan, values: await keep.load(keptAs), clock }),
+    run: async ({ into, plan, keep, keptAs, clock }) => {
+      const values = await keep.load(keptAs);
+      await fillStore(into, { plan, values: checksEnds(saved) ? withPlaceholders(values) : values, clock });
+    },
   };
   const etcd = newEtcdSteps(made, {
     steps: [fill],
@@ -295,7 +299,19 @@ function etcdSteps(
     const now = withSaved(input, saved);
     await runSteps(steps, { ...now, admin, reporter, made: now.plan.newEtcd ?? made });
   };
-  return [{ inner: steps, run }];
+  const waiting = liveNodes(plan).filter(({ state }) => state !== 'ALIVE');
+  return [
+    { inner: steps, run },
+    waiting.length > 0 && {
+      name: 'start the exited nodes',
+      summary: `Start ${names(waiting.map(({ name }) => name))} again if they exit meanwhile.`,
+      describe:
+        'A node that waits for etcd exits if one of its members fails to answer. ' +
+        'Start any such node again, now that every member serves.',
+      run: (input) => startExited(input, waiting),
+    },
+    ...calculatedEndsSteps(plan, saved),
+  ];
 }
 
 /** Copies the survivors, and checks that they still hold the registers on which the plan was based. */

@@ -1,20 +1,41 @@
-import { sha256 } from '../../../core/canonical.ts';
+import { nextCommand } from '../../../core/commandLine.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { DrError } from '../../../core/errors.ts';
+import type { Verdict } from '../../../core/evidence.ts';
 import { logletNamed } from '../../../core/restate/logs/loglets.ts';
-import type { RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
-import { CHAINS, type Chains, PARTITIONS } from '../../../core/restate/values.ts';
-import { correctEnds, PLACEHOLDER_VERSION } from '../../../engines/restate/registers/calculatedEnds.ts';
+import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
+import { adviceText, listed } from '../../../core/text.ts';
+import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
+import { askSequencers } from '../../../engines/restate/observe/corrections.ts';
 import { fillStore } from '../../../engines/restate/registers/fill.ts';
+import { PLACEHOLDER_VERSION, requireValue } from '../../../engines/restate/registers/placeholders.ts';
 import type { Draft } from '../../../plans/plan.ts';
+import type { JournalRecord } from '../../../runs/journal.ts';
 import type { Step, StepResult } from '../../../runs/step.ts';
-import { type RegistersApplyInput, type SavedInput, type SavedRebuild, withSaved } from './replan.ts';
-import type { RegistersPlan } from './schema.ts';
+import { pollUntil } from '../../../system/retry.ts';
+import { draftRegisters } from './draft.ts';
+import { observeForRebuild } from './observe.ts';
+import {
+  lossesBeyond,
+  type RegistersApplyInput,
+  readConsent,
+  type SavedInput,
+  type SavedRebuild,
+  withSaved,
+} from './replan.ts';
+import { type RegistersPlan, savedStepSchema } from './schema.ts';
 
 /** The registers that are placeholders until the calculated ends have been checked, in the order of writing. */
 const WITHHELD = [CHAINS, PARTITIONS];
 
-/** Whether the run checks calculated ends. Only the reviewed plan can add the steps for that. */
-export function checksEnds(reviewed: Draft<RegistersPlan>, saved: StepResult<SavedRebuild>): boolean {
-  return reviewed.calculatedEnds !== undefined && saved.value.plan.calculatedEnds !== undefined;
+/** A log-server starts a moment after its node has joined. One that takes longer leaves its records unread. */
+const STARTING = { forMs: 15_000, everyMs: 250 };
+const CHECK = 'check the ends';
+
+/** Whether the run writes placeholders first. */
+export function checksEnds(saved: StepResult<SavedRebuild>): boolean {
+  return saved.value.plan.calculatedEnds !== undefined;
 }
 
 export function calculatedEndsSteps(
@@ -22,17 +43,18 @@ export function calculatedEndsSteps(
   saved: StepResult<SavedRebuild>,
 ): Step<RegistersApplyInput>[] {
   if (plan.calculatedEnds === undefined) return [];
-  const summary = 'Check the calculated ends of segments against their records, before the partitions start.';
-  const isNeeded = (): boolean => checksEnds(plan, saved);
+  const summary = 'Find the exact ends of the segments in their records, and only then start the partitions.';
+  const isNeeded = (): boolean => checksEnds(saved);
   return [
     saved.from({
-      name: 'check the ends',
+      name: CHECK,
       summary,
       describe:
-        `Read the last records of ${plan.calculatedEnds.join(', ')}, ` +
-        'and leave out those that were appended again to the next segment.',
+        'Read the records around the ends that no register states, and plan the chains again. ' +
+        'Continue only if that needs no further consent.',
+      isReadOnly: true,
       isNeeded,
-      run: (input) => saveCorrected(withSaved(input, saved)),
+      run: (input) => planChainsAgain(withSaved(input, saved)),
     }),
     {
       name: 'start the partitions',
@@ -44,39 +66,76 @@ export function calculatedEndsSteps(
   ];
 }
 
-async function saveCorrected(input: SavedInput): Promise<SavedRebuild> {
-  const { plan, keep, keptAs, journal } = input;
-  const { chains, register } = await correctEnds(input, (plan.calculatedEnds ?? []).map(logletNamed));
-  const values = new Map([...(await keep.load(keptAs)), [CHAINS, register]]);
-  const registers = plan.registers.map((one) =>
-    one.key === CHAINS ? { ...one, digest: sha256(register.bytes) } : one,
-  );
-  const logs = plan.logs.map((log) => withStartsOf(chains, log));
-  return { plan: { ...plan, registers, logs }, keptAs: await keep.save(journal.runId, values) };
+/** Returns the verdict of a run, which may be better than that of its reviewed plan. */
+export function readFinalVerdict(reviewed: RegistersPlan, journal: readonly JournalRecord[]): Verdict {
+  const check = journal.find((record) => record.type === 'done' && record.step === CHECK);
+  return check?.type === 'done' ? savedStepSchema.parse(check.result).plan.verdict : reviewed.verdict;
 }
 
-function withStartsOf({ logs }: Chains, log: RestateLogPlan): RestateLogPlan {
-  const chain = logs.get(Number(log.logId)) ?? [];
-  const segments = chain.flatMap(({ index, base }, at) => {
-    const planned = log.segments.find((one) => one.index === index);
-    const end = chain[at + 1]?.base;
-    return planned === undefined ? [] : { ...planned, start: base, ...(end !== undefined && { end }) };
+/** Replaces the saved chains and their verdict. The other registers have been written as they were reviewed. */
+async function planChainsAgain(input: SavedInput): Promise<SavedRebuild> {
+  const { plan, keep, keptAs, journal } = input;
+  const { plan: again, values } = await planWithRecords(input);
+  const reasons =
+    again.decision === 'refuse' ? again.problems : lossesBeyond(plan, again).map((one) => `${one}.`);
+  if (again.decision === 'refuse' || reasons.length > 0)
+    throw new DrError('E_PLAN_OUT_OF_DATE', {
+      message: `The recovery has stopped before any partition started. ${reasons.join(' ')}`,
+      effect: 'No record was changed.',
+      hint:
+        `Run ${adviceText(nextCommand('rebuild-metastore', '--from-loglets'))}. ` +
+        'It uses any backup or node that you have added, and names the consents that are still needed.',
+      context: { planId: plan.planId },
+    });
+  const registers = plan.registers.map((one) => {
+    const checked = again.registers.find(({ key }) => key === CHAINS);
+    return one.key === CHAINS && checked ? { ...one, version: checked.version, digest: checked.digest } : one;
   });
-  const shift = (log.segments.at(-1)?.start ?? 0n) - (segments.at(-1)?.start ?? 0n);
-  const possiblyLost = log.loss.possiblyLost.map(({ from, to }) => ({
-    from: from - shift,
-    ...(to !== undefined && { to: to - shift }),
-  }));
-  return { ...log, segments, loss: { ...log.loss, possiblyLost } };
+  const { guessedSequencers: _, ...unchanged } = plan;
+  const { verdict, logs, problems, guessedSequencers } = again;
+  const saved = new Map([...(await keep.load(keptAs)), [CHAINS, requireValue(values, CHAINS)]]);
+  return {
+    plan: { ...unchanged, registers, verdict, logs, problems, ...omitUndefined({ guessedSequencers }) },
+    keptAs: await keep.save(journal.runId, saved),
+  };
+}
+
+async function planWithRecords(input: SavedInput): Promise<ReturnType<typeof draftRegisters>> {
+  const { plan, extra, clock } = input;
+  const missing = await awaitNodesJoined(input, liveNodes(plan), () => true);
+  if (missing.length > 0) throw cannotRead(`${listed(missing)} did not join`);
+  // Once a log-server reports these loglets, it also returns their records, and no sequencer has to be guessed.
+  await askSequencers(
+    input,
+    [...(plan.calculatedEnds ?? []), ...(plan.guessedSequencers ?? [])].map(logletNamed),
+    STARTING,
+  );
+  const observation = await pollUntil(
+    clock,
+    STARTING,
+    () => observeForRebuild(input, extra),
+    ({ store, isEveryEndRead }) => store.state === 'serves' && isEveryEndRead,
+  );
+  const { command, stated } = plan;
+  const planned = draftRegisters({ command, stated, observation, consent: readConsent(plan) });
+  if (planned.plan.calculatedEnds !== undefined) throw cannotRead('a node has left the cluster again');
+  return planned;
+}
+
+function cannotRead(cause: string): DrError {
+  return new DrError('E_UNREACHABLE', {
+    message: `The ends of the segments cannot be checked, because ${cause}. No partition has started yet.`,
+    hint: 'Check the output of the nodes, and then resume the run.',
+  });
 }
 
 async function writeWithheld({ plan, keep, keptAs, cluster, clock }: SavedInput): Promise<void> {
   const saved = await keep.load(keptAs);
   for (const key of WITHHELD) {
     const registers = plan.registers.flatMap((one) =>
-      one.key === key ? { ...one, before: PLACEHOLDER_VERSION } : [],
+      one.key === key ? { ...one, action: 'write' as const, before: PLACEHOLDER_VERSION } : [],
     );
-    const values = new Map([...saved].filter(([one]) => one === key));
+    const values = new Map([[key, requireValue(saved, key)]]);
     await fillStore(cluster.registers, { plan: { ...plan, registers }, values, clock });
   }
 }

@@ -142,7 +142,13 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
       (done.newEtcd === undefined || !leavesWork(done.newEtcd));
     return {
       // Report what was actually written and lost, rather than what the reviewed plan predicted.
-      results: { registers: done.registers, logs: done.logs, ...applied },
+      results: {
+        verdict: done.verdict,
+        problems: done.problems,
+        registers: done.registers,
+        logs: done.logs,
+        ...applied,
+      },
       text: writtenText(done, applied),
       next: applied.results.every(({ writable }) => writable)
         ? '`vlog-dr verify`, and then `vlog-dr backup`, ' +

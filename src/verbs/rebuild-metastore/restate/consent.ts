@@ -11,7 +11,7 @@ import { listOf } from '../../../core/text.ts';
 import { listHostRisks, mayServeElsewhere } from '../../../engines/metastore/newCluster/plan.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { distinctSets } from '../native/consent.ts';
-import type { NewEtcd } from './schema.ts';
+import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersConsent {
   readonly acceptLoss: AcceptedLoss;
@@ -22,20 +22,28 @@ export interface RegistersConsent {
   readonly lost?: ReadonlySet<string>;
 }
 
+interface Planning {
+  readonly observation: RestateObservation;
+  readonly newEtcd?: NewEtcd | undefined;
+  /** Whether the run itself will settle the pending problems of this log, or stop. */
+  readonly isChecked: (logId: number) => boolean;
+}
+
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */
 export function consentNeeded(
   rebuilt: RebuiltSet,
-  observation: RestateObservation,
-  newEtcd?: NewEtcd,
+  unknowns: RegistersPlan['unknowns'],
+  { observation, newEtcd, isChecked }: Planning,
 ): Risk[] {
   const needs = rebuilt.logs.flatMap(({ logId, problems }) =>
     (['loss', 'unproven'] as const)
-      .filter((risk) => problems.some(({ weighs }) => weighs === risk))
+      .filter((risk) =>
+        problems.some(({ weighs, isPending }) => weighs === risk && !(isPending && isChecked(logId))),
+      )
       .map((risk): Risk => ({ kind: `accept-${risk}`, subject: `${logId}` })),
   );
   for (const subject of lostByName(observation, rebuilt)) needs.push({ kind: 'lost', subject });
-  if (rebuilt.unknowns.some(({ guessed }) => guessed))
-    needs.push({ kind: 'accept-unproven', subject: 'cluster' });
+  if (unknowns.some(({ guessed }) => guessed)) needs.push({ kind: 'accept-unproven', subject: 'cluster' });
   const mayReturn = newEtcd !== undefined && mayServeElsewhere(newEtcd).length > 0;
   if (mayReturn || oldStoreCouldReturn(rebuilt, observation)) needs.push({ kind: 'old-metastore-destroyed' });
   return newEtcd === undefined ? needs : [...needs, ...listHostRisks(newEtcd)];
@@ -105,6 +113,7 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
     },
     ...(log.archived && { archived: describeArchived(log.archived) }),
     ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
+    ...(log.undecided && { undecided: log.undecided.loglets.map(logletName) }),
     problems: log.problems.map(({ message }) => message),
     wouldSettle: distinctSets(log.problems.flatMap(({ wouldSettle }) => (wouldSettle ?? []) as ServerId[][])),
     orphans: [],

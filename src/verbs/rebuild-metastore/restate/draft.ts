@@ -6,7 +6,6 @@ import { logletName } from '../../../core/restate/logs/loglets.ts';
 import { findHeldLogs } from '../../../core/restate/nodes/inspection.ts';
 import { compareRecoveries } from '../../../core/restate/nodes/lostMajority.ts';
 import { compareWithBackups } from '../../../core/restate/rebuild/backedUp.ts';
-import { listCalculatedEnds, withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/rebuild/giveUp.ts';
 import type { PlannedRegister } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuild/rebuildSet.ts';
@@ -28,10 +27,12 @@ import { listHostAssumptions, listMissingCopies } from '../../../engines/metasto
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { HANDOVER } from '../../../engines/restate/registers/placeholders.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import type { RebuildObservation } from './observe.ts';
+import { describeEnds, handOver, listPendingLogs, withHandedOver } from './pendingEnds.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {
@@ -69,8 +70,21 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
   const verdict = verdictOfSet(rebuilt);
+  const nodes = planNodes(observation, rebuilt);
+  const pending = listPendingLogs(rebuilt.logs, nodes, observation);
+  // An operator who has already accepted a log's risk does not want the run to stop for it.
+  const isChecked = (logId: number): boolean =>
+    pending.some((log) => log.logId === logId) &&
+    !isGiven({ kind: 'accept-unproven', subject: `${logId}` }, consent, rebuilt.nodes);
+  const extras = withHandedOver(
+    { unknowns: rebuilt.unknowns, ...planExtraSteps(rebuilt, observation) },
+    observation.handover,
+  );
   // No consent can override a contradiction.
-  const risks = verdict === 'contradiction' ? [] : consentNeeded(rebuilt, observation, newEtcd);
+  const risks =
+    verdict === 'contradiction'
+      ? []
+      : consentNeeded(rebuilt, extras.unknowns, { observation, newEtcd, isChecked });
   const inputs = [
     ...rebuilt.problems.flatMap(({ input }) => input ?? []),
     ...(newEtcd === undefined ? [] : listMissingCopies(newEtcd)),
@@ -81,7 +95,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
       : isGiven(risk, consent, rebuilt.nodes),
   );
   const guessed = guessedSequencers(rebuilt.logs);
-  const ends = canCheckEnds(input, registers) ? listCalculatedEnds(rebuilt.logs) : [];
+  const ends = pending.flatMap(({ undecided }) => undecided?.loglets ?? []);
   const { kind, state, detail } = observation.store;
   const body: Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions' | 'decision' | 'problems'> = {
     schemaVersion: 1,
@@ -96,14 +110,13 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     hands: observation.controlledBy,
     registers,
     logs: rebuilt.logs.map((log) => describeLog(log, registers)),
-    nodes: planNodes(observation, rebuilt),
+    nodes,
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
     ...(ends.length > 0 && { calculatedEnds: ends.map(logletName) }),
-    ...planExtraSteps(rebuilt, observation),
+    ...extras,
     ...(repositoryAhead && { repositoryAhead }),
     ...(archivedUntil !== undefined && { restoreAdvised: { archivedUntil } }),
     ignoredRegisters,
-    unknowns: rebuilt.unknowns,
     stated: planned(stated),
     ...(newEtcd !== undefined && { newEtcd }),
     needs,
@@ -114,10 +127,12 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const problems = [
     ...describeRepositoryAhead(body),
     ...(archivedUntil === undefined ? [] : [compareRecoveries({ missing, archivedUntil })]),
-    ...findProblems(rebuilt, observation, decision, newEtcd),
+    ...findProblems(rebuilt, observation, { ...body, decision }),
+    ...describeEnds(body),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };
+  if (ends.length > 0) values.set(HANDOVER, handOver(extras, values, evidence));
   return { plan: { ...decided, assumptions: listAssumptions(decided, observation) }, values };
 }
 
@@ -151,20 +166,6 @@ function planExtraSteps(
     ...(releasesHeldLogs(observation) && { releasesHeldLogs: true }),
     ...(frozenElections.length > 0 && { frozenElections }),
   };
-}
-
-/** The ends can be corrected only while no partition runs, and only by a plan that keeps every record. */
-function canCheckEnds(
-  { observation, newEtcd }: RegistersPlanInput,
-  registers: readonly PlannedRegister[],
-): boolean {
-  const { stated, sets } = observation.evidence;
-  if (stated.lost !== undefined || newEtcd !== undefined) return false;
-  if (withholdsPartitions(sets.find(({ source }) => source === 'store')?.table)) return true;
-  return (
-    registers.every(({ before }) => before === null) &&
-    sets.every(({ table, source }) => source === 'backup' || table === undefined)
-  );
 }
 
 function releasesHeldLogs({ evidence: { stated, sets } }: RestateObservation): boolean {
@@ -201,8 +202,7 @@ function decide(plan: Omit<Body, 'decision' | 'problems'>): RegistersPlan['decis
 function findProblems(
   rebuilt: RebuiltSet,
   { store, damaged }: RestateObservation,
-  decision: RegistersPlan['decision'],
-  newEtcd: NewEtcd | undefined,
+  { decision, newEtcd, calculatedEnds }: Pick<RegistersPlan, 'decision' | 'newEtcd' | 'calculatedEnds'>,
 ): string[] {
   const isSilent = newEtcd === undefined && store.state === 'lost' && decision === 'refuse';
   const found = [...rebuilt.problems, ...rebuilt.logs.flatMap((log) => log.problems)];
@@ -218,7 +218,8 @@ function findProblems(
         '`vlog-dr force-new-cluster` to build a new cluster from it. Otherwise, start an empty etcd on ' +
         "every address that the nodes' configuration lists, and plan again. Do not restart any node before " +
         'that: a node that cannot reach one of its etcd addresses exits and loses its cached metadata.',
-    ...found.map(({ message }) => message),
+    // One sentence stands for the pending problems of all logs.
+    ...found.flatMap(({ message, isPending }) => (isPending && calculatedEnds ? [] : message)),
     rebuilt.logs.some(({ application }) => application !== undefined) &&
       'The partitions roll back to different points in time. A call between two of them may have taken ' +
         'effect on one side only. An invocation that rolls back to an earlier step repeats its later ' +
@@ -279,8 +280,8 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
     'No other control plane writes to the old store, and `restatectl provision` is not run.',
     ...unsignedAssumption({ isSigned: !usesUnsigned }),
     completed &&
-      'No log has four consecutive empty loglets, ' +
-        'and the nodes of a sealed loglet were notified of its end (true as of Restate 1.7).',
+      'No log has four consecutive empty loglets, no log-server has lost its disk, ' +
+        'and no recovery has shortened a log since the newest copy of its chain.',
     completed &&
       replication !== undefined &&
       'The replication that you specified is the one that these loglets had.',

@@ -21,7 +21,7 @@ export async function observeForRebuild(
   ...[deps, extra, remains]: Parameters<typeof observeRestate>
 ): Promise<RebuildObservation> {
   const { value: backedUp, problem } = await orUnreadable(() => readBackedUp(deps));
-  const observed = await observeRestate(deps, extra, remains);
+  const observed = await observeRestate(deps, { ...extra, backedUpEnds: backedUp?.ends }, remains);
   const observation = {
     ...observed,
     ignoredRegisters: await findIgnoredRegisters(deps.cluster, observed),

@@ -77,6 +77,7 @@ function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
     now.store.state !== store.state && `the metadata store ${STORE[now.store.state]} now`,
     ...(now.decision === 'refuse' ? refusals : []),
     ...lossesBeyond(reviewed, now),
+    ...guessesBeyond(reviewed, now),
     ...unknownsBeyond(reviewed, now),
     ...stepsBeyond(reviewed, now),
     ...etcdChanges(reviewed.newEtcd, now.newEtcd),
@@ -85,12 +86,22 @@ function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
 
 const STORE = { serves: 'serves', empty: 'is empty', lost: 'is lost' } as const;
 
-function lossesBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
+export function lossesBeyond(reviewed: RegistersPlan, now: Pick<RegistersPlan, 'logs'>): string[] {
   return now.logs.flatMap(({ logId, loss }) => {
     const stated = reviewed.logs.find((log) => log.logId === logId)?.loss.lost ?? [];
     const beyond = loss.lost.find((lost) => !stated.some((one) => covers(one, lost)));
     return beyond === undefined ? [] : [`log ${logId} would lose records starting at ${beyond.from}`];
   });
+}
+
+/** The consent for a log covers the risk of a wrong end only if the reviewed plan has named that risk. */
+function guessesBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
+  const wasNamed = (id: string) => reviewed.logs.some(({ logId, undecided }) => logId === id && undecided);
+  return now.logs.flatMap(({ logId, undecided }) =>
+    undecided && hasConsent(now.given, 'accept-unproven', logId) && !wasNamed(logId)
+      ? `an end in log ${logId} would be a guess`
+      : [],
+  );
 }
 
 function covers(one: Interval, other: Interval): boolean {
@@ -136,6 +147,7 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
     ...listOf(
       now.frozenElections && !reviewed.frozenElections && 'frozen leader elections would be lifted',
       usesArchive(now) && !usesArchive(reviewed) && 'records would be copied from the record archive',
+      now.calculatedEnds && !reviewed.calculatedEnds && 'the ends of segments would have to be checked',
       now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
     ),
     ...now.registers

@@ -3,6 +3,7 @@ import { type Frozen, verdictSchema } from '../../../core/codec/common.ts';
 import { messageCheckSchema } from '../../../core/restate/application/application.ts';
 import { ignoredRegisterSchema } from '../../../core/restate/application/recoveredServices.ts';
 import {
+  frozenElectionsSchema,
   hasFillers,
   plannedNodeSchema,
   plannedRegisterSchema,
@@ -10,8 +11,8 @@ import {
   registerVersionSchema,
   restateLogResultSchema,
   restateLogSchema,
+  unknownSchema,
 } from '../../../core/restate/rebuild/rebuildPlan.ts';
-import { UNKNOWN_CODES } from '../../../core/restate/rebuild/rebuildSet.ts';
 import {
   placementShape,
   plannedMemberSchema,
@@ -64,8 +65,8 @@ export const registersPlanSchema = z.strictObject({
    */
   guessedSequencers: z.array(z.string()).min(1).exactOptional(),
   /**
-   * Loglets whose end no register states. Their records are read after the nodes have joined, and the partitions start
-   * only when the ends have been corrected.
+   * Loglets whose start or end no register states. Their records are read after the nodes have joined, and before the
+   * partitions start. The verdict is final only in the result.
    */
   calculatedEnds: z.array(z.string()).min(1).exactOptional(),
   /**
@@ -96,26 +97,13 @@ export const registersPlanSchema = z.strictObject({
   /**
    * Leader elections that the operator had frozen. They are frozen again once each partition has a leader.
    */
-  frozenElections: z
-    .array(z.strictObject({ partitionId: z.number().int().min(0), reason: z.string() }))
-    .exactOptional(),
+  frozenElections: frozenElectionsSchema.exactOptional(),
   /**
    * The registers that the partitions are already known to ignore. It is absent in the plans of releases that
    * raised the deployments before the partitions ran, so the partitions' versions prove nothing in their runs.
    */
   ignoredRegisters: z.array(ignoredRegisterSchema).exactOptional(),
-  unknowns: z.array(
-    z.strictObject({
-      /** Absent in plans of earlier releases. */
-      code: z.enum(UNKNOWN_CODES).exactOptional(),
-      guess: z.string().exactOptional(),
-      what: z.string(),
-      consequence: z.string(),
-      supply: z.string(),
-      guessed: z.boolean(),
-      mayBeMissing: z.literal(true).exactOptional(),
-    }),
-  ),
+  unknowns: z.array(unknownSchema),
   /** The facts that the operator stated because no surviving evidence supplies them. */
   stated: z.strictObject({
     replication: replicationSchema.exactOptional(),

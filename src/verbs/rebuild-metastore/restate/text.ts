@@ -6,9 +6,10 @@ import { describeIgnored, describeRecovered } from '../../../core/restate/applic
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { RISK_OF_WRONG_END } from '../../../core/restate/rebuild/undecidedEnds.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-import { anyOfText, intervals, listOf, names, plural } from '../../../core/text.ts';
+import { anyOfText, intervals, listOf, logsText, names, plural } from '../../../core/text.ts';
 import {
   describeState,
   summarizeHosts,
@@ -17,6 +18,7 @@ import {
 } from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
+import { awaitsCheck } from './pendingEnds.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
 
@@ -43,7 +45,8 @@ function evidenceText(plan: RegistersPlan): string[] {
   ];
 }
 
-function summarizeEvidence({ newEtcd, nodes, registers, logs }: RegistersPlan): string[] {
+function summarizeEvidence(plan: RegistersPlan): string[] {
+  const { newEtcd, nodes, registers } = plan;
   const states = [...grouped(nodes, nodeState)].map(
     ([state, own]) => `${names(own.map(({ name }) => name))} ${state}`,
   );
@@ -53,7 +56,7 @@ function summarizeEvidence({ newEtcd, nodes, registers, logs }: RegistersPlan): 
     ...summarizeSurvivors(newEtcd?.survivors ?? []),
     states.length > 0 && `Nodes: ${states.join('; ')}`,
     ...summarizeRegisters(registers),
-    ...plainTogether(logs),
+    ...plainTogether(plan),
   );
 }
 
@@ -61,9 +64,14 @@ function nodeState({ state }: RegistersPlan['nodes'][number]): string {
   return state === 'silent' ? 'UNREACHABLE' : state;
 }
 
+const PENDING = 'UNPROVEN SO FAR';
+
 /** The logs can be proven while services are missing, so the text reports the two separately. */
-export function verdictText({ verdict, unknowns }: RegistersPlan): string {
-  const word = verdict.toUpperCase();
+export function verdictText(plan: RegistersPlan): string {
+  const { verdict, unknowns, logs } = plan;
+  const isPending =
+    verdict === 'unproven' && logs.every((log) => log.verdict === 'proven' || awaitsCheck(plan, log));
+  const word = isPending ? PENDING : verdict.toUpperCase();
   return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
 }
 
@@ -109,12 +117,14 @@ function summarizeRegisters(registers: RegistersPlan['registers']): string[] {
  * Logs that need no consent share a line with similar logs. `--verbose` shows the segments and positions of
  * each.
  */
-function plainTogether(logs: readonly RestateLogPlan[]): string[] {
-  const isPlain = ({ verdict, loss }: RestateLogPlan) => verdict === 'proven' && loss.lost.length === 0;
+function plainTogether(plan: RegistersPlan): string[] {
+  const { logs } = plan;
+  const isPlain = (log: RestateLogPlan) =>
+    (log.verdict === 'proven' || awaitsCheck(plan, log)) && log.loss.lost.length === 0;
   const plain = logs.filter(isPlain).map(({ logId, verdict, lastSegment, completed, loss }) => ({
     logId,
     text: listOf(
-      `${verdict.toUpperCase()}; the last segment is ${lastSegment}`,
+      `${verdict === 'proven' ? 'PROVEN' : PENDING}; the last segment is ${lastSegment}`,
       completed > 0 && 'segments that are missing from every register were found on the log-servers',
       loss.possiblyLost.length > 0 &&
         'records stored at the end are kept, although they may never have been acknowledged',
@@ -184,6 +194,7 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
   const correct = plan.registers.filter(({ key }) => !written.has(key));
   return [
     `${plan.cluster.name} has its registers again: ${written.size} written, ${correct.length} already correct.`,
+    ...describeVerdict(plan),
     ...byLogs(
       applied.results.map(({ logId, writable, tail, ...why }) => {
         const taking =
@@ -202,6 +213,19 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
     ...describeApplication(applied),
     ...notJoined(applied.missing),
   ].join('\n');
+}
+
+/** The plan's verdict may have been pending, so the result states the final one. */
+function describeVerdict({ verdict, logs }: RegistersPlan): string[] {
+  const idsWith = (isIt: (log: RestateLogPlan) => boolean): string[] =>
+    logs.filter(isIt).map(({ logId }) => logId);
+  const unproven = idsWith((log) => log.verdict !== 'proven');
+  const guessed = idsWith(({ undecided }) => undecided !== undefined);
+  return listOf(
+    `Verdict on the logs: ${verdict.toUpperCase()}${unproven.length > 0 ? ` for ${logsText(unproven)}` : ''}.`,
+    guessed.length > 0 &&
+      `ATTENTION: Ends of segments were guessed in ${logsText(guessed)}. ${RISK_OF_WRONG_END}`,
+  );
 }
 
 function describeServicesAfter(

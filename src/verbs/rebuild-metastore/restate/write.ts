@@ -4,9 +4,9 @@ import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebu
 import { listOf, plural } from '../../../core/text.ts';
 import { awaitWaiting } from '../../../engines/restate/nodes/nodeControl.ts';
 import { nodeStep, startNodeStep } from '../../../engines/restate/nodes/steps.ts';
-import { withPlaceholders } from '../../../engines/restate/registers/calculatedEnds.ts';
 import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
+import { withPlaceholders } from '../../../engines/restate/registers/placeholders.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, summarized } from '../../../plans/steps.ts';
 import type { Step, StepResult } from '../../../runs/step.ts';

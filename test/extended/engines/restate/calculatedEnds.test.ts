@@ -1,11 +1,10 @@
-import { readdir } from 'node:fs/promises';
+import { cp, readdir, rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { DataFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import { raceSeals } from '../../../support/restate/racedSeal.ts';
 import { eventually, expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
-const ACCEPT = ['0', '1', '2', 'cluster'].flatMap((what) => ['--accept-unproven', what]);
-const REBUILD = ['rebuild-metastore', '--apply', '--yes', ...ACCEPT];
+const REBUILD = ['rebuild-metastore', '--apply', '--yes', '--accept-unproven', 'cluster'];
 /** The journal has its header, and a beginning and an end for `keep`, for one preparation and for `fill`. */
 const AFTER_FILL = 7;
 
@@ -50,6 +49,7 @@ test.each([
     const finished = await cli.run(how === 'a resumed run' ? ['runs', 'resume', runId, '--yes'] : rebuild);
     expect(finished.stdout, finished.stderr).not.toContain('ACCEPTS NO RECORDS');
     expect(finished.code, finished.stdout + finished.stderr).toBe(3);
+    expect(finished.stdout).toContain('Verdict on the logs: PROVEN.');
     expectContinued(await sandbox.chains(), truth);
     await sandbox.check();
   },
@@ -86,4 +86,40 @@ test('a follower waits for an unfinished rebuild, and then continues its history
   await eventually('a later moment', async () => (await readEnd()) > rebuiltAt);
   expect((await readArchive()).histories).toHaveLength(1);
   expect((await cli.run(['assess'])).stdout).not.toContain('LOG_ROLLED_BACK');
+});
+
+test('after a stop at an undecided end, a newer backup proves the chains', async () => {
+  const sandbox = await RestateSandbox.up('etcd', '--repo', 'file:///REPO');
+  onTestFinished(() => sandbox.down());
+  const { cli } = sandbox;
+  const [repository, old, newer] = [`${cli.dir}.repo`, cli.file('old'), cli.file('newer')];
+  const backUpInto = async (directory: string) => {
+    await sandbox.settled();
+    await cli.must(0, 'backup');
+    await cp(repository, directory, { recursive: true });
+  };
+  const useRepository = async (directory: string) => {
+    await rm(repository, { recursive: true });
+    await cp(directory, repository, { recursive: true });
+  };
+  await backUpInto(old);
+  await raceSeals(sandbox);
+  await sandbox.restart();
+  await backUpInto(newer);
+  const truth = await sandbox.chains();
+  await cli.must(0, 'sandbox', 'kill', ...sandbox.names);
+  await cli.must(0, 'sandbox', 'lose-metastore');
+  await cli.run(['sandbox', 'start', ...sandbox.names]);
+  await sandbox.answers(3);
+
+  await useRepository(old);
+  await cli.must(4, ...REBUILD);
+  expect(await sandbox.cluster.replicas()).toEqual([]);
+  expect((await cli.run(['assess'])).stdout).toContain('Next: `vlog-dr rebuild-metastore');
+
+  await useRepository(newer);
+  expect(await cli.json(3, ...REBUILD)).toMatchObject({ verdict: 'proven' });
+  expectContinued(await sandbox.chains(), truth);
+  await sandbox.check();
+  expect(await sandbox.panics()).toEqual([]);
 });

@@ -3,7 +3,7 @@ import type { ObservedNode } from '../../../../src/core/restate/nodes/nodeTable.
 import { NODES } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { registerValue } from '../../../../src/engines/restate/format/encode.ts';
-import { copy, everywhere, found, waiting } from '../../../support/restate/evidence.ts';
+import { copy, everywhere, found, waiting, writtenByOneLeader } from '../../../support/restate/evidence.ts';
 import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 import { rebuilt } from './rebuilt.ts';
 
@@ -67,7 +67,13 @@ test("identifies nodes by name when they return at each other's addresses", () =
     ['http://n3/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'open 5/5')]],
     ['http://n4/', [copy(0, 0, 'open 1/11'), copy(0, 1, 'open 5/5')]],
   ]);
-  const set = rebuilt({ sets: [backup], stored, observed, configured: { name: 'lab' } });
+  const set = rebuilt({
+    sets: [backup],
+    stored,
+    observed,
+    configured: { name: 'lab' },
+    ...writtenByOneLeader(10, 4),
+  });
   expect(set).toMatchObject({ verdict: 'proven', nodes: [{ id: 1 }, { id: 2 }, { id: 3 }] });
   expect(set.logs[0]?.segments[0]?.observed?.sealedOn).toEqual(['N1', 'N2']);
 });

@@ -76,20 +76,6 @@ describe('a chain that is followed by newer loglets', () => {
     expect(rebuiltFrom([FIRST], loglets)).toMatchObject({ bounds: ['0@1..11', '1@11..'], dropped: [] });
   });
 
-  test('reports which end was chosen, and from which nodes, if the end is not proven', () => {
-    const log = rebuiltFrom(TWO, ['sealed 11/11', 'sealed 9/6', 'open 5/5'], [1, 2]);
-    expect(log.problems).toStrictEqual([
-      {
-        weighs: 'unproven',
-        logId: 0,
-        message:
-          'Loglet 0_1 ends between 16 and 19, according to N1, N2. ' +
-          'The plan uses 19, which keeps every record on these nodes that may have been acknowledged. ' +
-          'The starts of all later segments are calculated from this end.',
-      },
-    ]);
-  });
-
   test('cannot be extended past a segment of an unknown kind', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], ['open 1/1', 'open 5/5'])).toMatchObject({
       verdict: 'contradiction',

@@ -10,6 +10,7 @@ import {
   REPLICATION,
   segment,
   waiting,
+  writtenByOneLeader,
 } from '../../../support/restate/evidence.ts';
 import { CACHED, rebuilt } from './rebuilt.ts';
 
@@ -140,7 +141,7 @@ describe('the cluster identity of the registers', () => {
 describe('a rebuild from the log-servers alone', () => {
   const stated = { replication: REPLICATION };
 
-  test('ends each segment at its global tail, drops the fully trimmed segment, and keeps the open one', () => {
+  test('sums the lengths of the segments, drops the fully trimmed segment, and keeps the open one', () => {
     const stored = everywhere({
       0: [
         'sealed 5219/5219 trim 5218',
@@ -151,7 +152,7 @@ describe('a rebuild from the log-servers alone', () => {
       ],
     });
     const set = rebuilt({ stored, stated });
-    expect(set.verdict).toBe('proven');
+    expect(set.verdict).toBe('unproven');
     expect(set.logs[0]?.segments.map(({ segment: { index, base } }) => `${index}@${base}`)).toEqual([
       ...['1@5219', '2@7031', '3@9392', '4@13639'],
     ]);
@@ -171,11 +172,11 @@ describe('a rebuild from the log-servers alone', () => {
     expect(rebuilt({ stored, stated }).logs[0]?.segments[1]?.segment.base).toBe(735n);
   });
 
-  test('is unproven when no server learned the final tail, because a competing seal may have repaired records beyond it', () => {
+  test('is unproven unless a register states the end, because a competing seal may have repaired records beyond it', () => {
     const stored = everywhere({ 0: ['sealed 1239/1237', 'open 5/5'] });
     const set = rebuilt({ stored, stated });
     expect(set.verdict).toBe('unproven');
-    expect(set.says).toContain('Loglet 0_0 ends between 1237 and 1239');
+    expect(set.says).toContain('where loglet 0_0 of log 0 ends');
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(1239n);
     const chains = new Map([[0, [segment(0, 0, 1n), segment(0, 1, 1237n)]]]);
     const known = { observed: LIVE, sets: [found('cache', 'n1', { chains })] };
@@ -222,7 +223,7 @@ describe('a rebuild from the log-servers alone', () => {
     const held = [{ ...copy(0, 0, 'sealed 1239/1192'), records }, copy(0, 1, 'open 5/5')];
     const set = rebuilt({ stored: new Map([1, 2, 3].map((id) => [`http://n${id}/`, held])), stated });
     expect(set.verdict).toBe('unproven');
-    expect(set.says).toContain('Loglet 0_0 ends between 1192 and 1239');
+    expect(set.says).toContain('where loglet 0_0 of log 0 ends');
     expect(set.logs[0]?.segments[1]?.segment.base).toBe(1239n);
   });
 
@@ -245,7 +246,12 @@ describe('a rebuild from the log-servers alone', () => {
     const gone = { address: 'http://n2/', name: 'n2' };
     const observed = [waiting(1), gone, waiting(3)];
     expect(rebuilt({ observed, stored, stated }).says).toContain('The node id of n2');
-    const set = rebuilt({ observed: [waiting(1), { ...gone, givenId: 2 }, waiting(3)], stored, stated });
+    const set = rebuilt({
+      observed: [waiting(1), { ...gone, givenId: 2 }, waiting(3)],
+      stored,
+      stated,
+      ...writtenByOneLeader(10, 5, 3),
+    });
     expect(set.verdict).toBe('proven');
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
   });
@@ -256,7 +262,7 @@ describe('a rebuild from the log-servers alone', () => {
       ['http://n2/', [copy(0, 0, 'open 1/9'), copy(0, 1, 'open 1/1'), copy(0, 2, 'open 5/5')]],
       ['http://n3/', [copy(0, 0, 'sealed 11/11'), copy(0, 1, 'sealed 1/1'), copy(0, 2, 'open 5/5')]],
     ]);
-    const set = rebuilt({ stored, stated });
+    const set = rebuilt({ stored, stated, ...writtenByOneLeader(10, 0, 4) });
     expect(set.verdict).toBe('proven');
     expect(set.logs[0]?.segments.map(({ segment: { index, base } }) => [index, base])).toEqual([
       [0, 1n],

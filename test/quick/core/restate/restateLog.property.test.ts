@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { serverId } from '../../../../src/core/ids.ts';
 import { isSealQuorum } from '../../../../src/core/quorum.ts';
 import { makeLogletId, writeSystem } from '../../../../src/core/restate/logs/loglets.ts';
+import type { RecordEvidence } from '../../../../src/core/restate/logs/records.ts';
 import { rebuildLog } from '../../../../src/core/restate/rebuild/rebuildLog.ts';
 import type { LogletAnswer } from '../../../../src/core/restate/rebuild/rebuiltLog.ts';
 import type { ClusterNode, Segment } from '../../../../src/core/restate/values.ts';
@@ -89,6 +90,23 @@ function answersOf(history: History, bits: number, withRecords: boolean): Map<bi
   );
 }
 
+/** One leader wrote the log. It repeated the records beyond each end, so they have the numbers of later ones. */
+function acknowledgedRecords({ loglets }: History): Map<bigint, RecordEvidence[]> {
+  let first = 0n;
+  return new Map(
+    loglets.map(({ tail, answers }, index) => {
+      const length = Math.max(...answers.map(({ localTail }) => Number(localTail))) - 1;
+      const records = Array.from({ length }, (_, at) => ({
+        offset: BigInt(at + 1),
+        proposal: { epoch: 1n, sequenceNumber: first + BigInt(at) },
+        schedules: [],
+      }));
+      first += tail - 1n;
+      return [makeLogletId(LOG, index), records];
+    }),
+  );
+}
+
 function rebuild(history: History, bits: number, options: { withRecords: boolean; knows: number }) {
   const nodes = nodesOf(history.size);
   const otherwise = { nodeset: nodes.map(({ id }) => id), replication: history.copies };
@@ -112,13 +130,17 @@ function rebuild(history: History, bits: number, options: { withRecords: boolean
     answers: answersOf(history, bits, options.withRecords),
     answering: new Set(otherwise.nodeset.filter((id) => (bits >> (id - 1)) & 1)),
     living: new Set(),
-    sequencers: new Map(),
+    sequencers: new Map(
+      history.loglets.map((_, index) => [makeLogletId(LOG, index), { id: 1, generation: 1 }]),
+    ),
+    records: acknowledgedRecords(history),
+    backedUpEnds: [],
   });
 }
 
-/** Whether some node was told the loglet's tail, and no losing seal completed records beyond that tail. */
-function isTold({ answers, tail, completedBeyond }: SealedLoglet): boolean {
-  return !completedBeyond && answers.some(({ knownTail }) => knownTail === tail);
+/** Whether no node holds a record beyond the loglet's end. */
+function isClean({ answers, tail }: SealedLoglet): boolean {
+  return answers.every(({ localTail }) => localTail <= tail);
 }
 
 /**
@@ -198,15 +220,11 @@ describe('a chain rebuilt from the log-servers', () => {
     );
   });
 
-  test('is proven and reports no loss when all nodes respond and some node knows the tail of each loglet', () => {
+  test('is proven and reports no loss when all nodes respond, and the leader has continued after each end', () => {
     fc.assert(
       fc.property(histories, fc.nat({ max: 5 }), (history, knows) => {
-        fc.pre(history.loglets.every(isTold));
+        fc.pre(history.loglets.every(isClean) && history.loglets.at(-1).tail > 1n);
         const rebuilt = rebuild(history, 15, { withRecords: true, knows });
-        if (rebuilt === undefined) {
-          expect(history.loglets.every(({ tail }) => tail === 1n)).toBe(true);
-          return;
-        }
         expect(rebuilt.verdict).toBe('proven');
         expect(rebuilt.lost).toEqual([]);
       }),

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
-import { everywhere, found, REPLICATION, waiting } from '../../../support/restate/evidence.ts';
+import { everywhere, found, REPLICATION, sequencedBy, waiting } from '../../../support/restate/evidence.ts';
 import { rebuilt } from './rebuilt.ts';
 
 const SHARDING = 'controlled-idempotent-sharding';
@@ -36,7 +36,11 @@ test('counts a partition whose log was not found if a higher log id or a data di
 
 test('--partitions overrides the count, but not with fewer partitions than were found', () => {
   const withCount = (partitions: number) =>
-    rebuilt({ stored: THREE_LOGS, stated: { replication: REPLICATION, partitions } });
+    rebuilt({
+      stored: THREE_LOGS,
+      sequencers: [0, 1, 2].flatMap((logId) => sequencedBy(1, logId)),
+      stated: { replication: REPLICATION, partitions },
+    });
   expect(partitionsIn(withCount(5))).toHaveLength(5);
   expect(withCount(5).verdict).toBe('proven');
   expect(withCount(2).verdict).toBe('contradiction');

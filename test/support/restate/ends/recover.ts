@@ -9,7 +9,6 @@ import { type History, readHistory, restoreDisks } from './disks.ts';
 import { buildCommand, isAboutLog, Operator, parseReport, REBUILD, type Report } from './operator.ts';
 import { findMisplaced } from './oracle.ts';
 import type { Recovery } from './scenario.ts';
-import { supervise } from './supervise.ts';
 
 const UNDECIDED = 4;
 
@@ -32,18 +31,15 @@ export async function recoverAndJudge(disks: string, recovery: Recovery): Promis
     recovery: recovery.name,
     segments: truth.flatMap(({ segments }) => segments).length,
   };
-  const exits: string[] = [];
   try {
     await startWithoutMetadata(sandbox, recovery);
-    const recovering = recover(sandbox, new Operator(sandbox, history), buildCommand(recovery, disks), row);
-    const result = await supervise(sandbox, exits, recovering);
-    expect.soft(exits, 'nodes that exited while they joined').toEqual([]);
+    const result = await recover(sandbox, new Operator(sandbox, history), buildCommand(recovery, disks), row);
     await judge(sandbox, history, recovery, result, row);
   } catch (error) {
     row.failure = messageOf(error).slice(0, 200);
     throw error;
   } finally {
-    console.log(`recovery ${JSON.stringify({ ...row, ...(exits.length > 0 && { exits }) })}`);
+    console.log(`recovery ${JSON.stringify(row)}`);
   }
 }
 
@@ -78,7 +74,7 @@ async function recover(
     row.why = listReasons(plan);
     expect(plan.needs.filter(isAboutLog), result.stdout + result.stderr).not.toEqual([]);
     expect(row.why, 'the reasons for the stop').not.toEqual([]);
-    expect((await sandbox.cluster.replicas()) ?? [], 'partitions that run after the stop').toEqual([]);
+    expect(await sandbox.cluster.replicas(), 'partitions that run after the stop').toEqual([]);
     return await operator.apply(REBUILD, plan.needs);
   } finally {
     row.applySeconds = Math.round(operator.applyMs / 100) / 10;

@@ -1,0 +1,89 @@
+import { omitUndefined } from '../../../core/compare.ts';
+import { hasConsent } from '../../../core/consent.ts';
+import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
+import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
+import type { RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
+import { type SetEvidence, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
+import { RISK_OF_WRONG_END } from '../../../core/restate/rebuild/undecidedEnds.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
+import { listOf, logsText } from '../../../core/text.ts';
+import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import {
+  encodeHandover,
+  type Handover,
+  requireValue,
+} from '../../../engines/restate/registers/placeholders.ts';
+import type { RegistersPlan } from './schema.ts';
+
+/** The part of a plan that concerns ends whose evidence can be read only after the nodes have joined. */
+
+/**
+ * Lists the logs that the run plans again after the nodes have joined. That is possible only if it can keep the
+ * partitions from starting, and a node that keeps running would pass its partition table on to the others.
+ */
+export function listPendingLogs(
+  logs: readonly RebuiltLog[],
+  nodes: RegistersPlan['nodes'],
+  { evidence, store }: RestateObservation,
+): RebuiltLog[] {
+  const { observed, stored, sets, stated } = evidence;
+  const isWaiting = observed.some(({ address, ident }) => stored.has(address) && ident?.node === undefined);
+  const keepsRunning = observed.some(
+    ({ address, ident }) =>
+      ident?.node !== undefined && !nodes.some((node) => sameAddress(node.address, address) && node.setAside),
+  );
+  const isWithheld = withholdsPartitions(sets.find(({ source }) => source === 'store')?.table);
+  const canWithhold = isWithheld || (store.state !== 'serves' && !keepsRunning);
+  if (!isWaiting || !canWithhold || stated.lost !== undefined) return [];
+  return logs.filter(({ undecided }) => undecided !== undefined);
+}
+
+type EndsOfPlan = Pick<RegistersPlan, 'calculatedEnds' | 'logs' | 'needs'>;
+
+/** Whether the run either proves this log, or stops before any partition starts. */
+export function awaitsCheck({ calculatedEnds, needs }: EndsOfPlan, log: RestateLogPlan): boolean {
+  const isAccepted = hasConsent(needs, 'accept-unproven', log.logId);
+  return calculatedEnds !== undefined && log.undecided !== undefined && !isAccepted;
+}
+
+/** Says what happens to the undecided ends of all logs, and what a consent to them means. */
+export function describeEnds(plan: EndsOfPlan): string[] {
+  const undecided = plan.logs.filter((log) => log.undecided !== undefined);
+  const accepted = undecided.filter((log) => !awaitsCheck(plan, log));
+  const name = (logs: readonly RestateLogPlan[]): string => logsText(logs.map(({ logId }) => logId));
+  return listOf(
+    plan.calculatedEnds !== undefined &&
+      listOf(
+        `No register or backup states where all segments of ${name(undecided)} begin and end.`,
+        'Their records can be read only after the nodes have joined, so the result gives the final verdict.',
+        accepted.length < undecided.length &&
+          'If the records do not decide, the recovery stops before any partition starts.',
+      ).join(' '),
+    accepted.length > 0 &&
+      `With \`--accept-unproven\`, the undecided ends of ${name(accepted)} are guessed. ` +
+        `${RISK_OF_WRONG_END} A newer backup (\`--from-backup\`) or a restore avoids that.`,
+  );
+}
+
+type Remembered = Omit<Handover, 'registers'>;
+
+export function handOver(
+  { unknowns, guessedFeatures, frozenElections }: Remembered,
+  values: RegisterSet,
+  { sets }: SetEvidence,
+): RegisterValue {
+  const registers = new Map([[PARTITIONS, requireValue(values, PARTITIONS)]]);
+  const chains = newestCopy(CHAINS, sets);
+  if (chains !== undefined) registers.set(CHAINS, chains.value);
+  return encodeHandover({ registers, unknowns, ...omitUndefined({ guessedFeatures, frozenElections }) });
+}
+
+/** A plan that continues an unfinished rebuild inherits its guesses, and the elections that it has unfrozen. */
+export function withHandedOver<Own extends Remembered>(own: Own, handover: Handover | undefined): Own {
+  if (handover === undefined) return own;
+  const { registers: _, unknowns, ...steps } = handover;
+  const others = own.unknowns.filter(({ code }) => unknowns.every((one) => one.code !== code));
+  return { ...steps, ...own, unknowns: [...unknowns, ...others] };
+}
