@@ -112,7 +112,7 @@ const LOGS_AT_A_TIME = 16;
  */
 export async function verifyRestate(request: RestateVerifyRequest): Promise<Verification> {
   const { cluster, probe } = request;
-  const assessment = await assessRestate(request);
+  const assessment = await assessRestate({ ...request, comparesLsns: true });
   // If the metadata store is lost, which is already a finding, the nodes' caches show where the records
   // belong.
   const readKnown = async () => decodeSet('store', 'the store', (await readRegisters(cluster)).set).set;

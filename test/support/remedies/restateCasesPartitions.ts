@@ -1,4 +1,11 @@
 import { cp, rename, rm } from 'node:fs/promises';
+import { expect } from 'vitest';
+import { FIRST_GUESS } from '../../../src/core/restate/sets.ts';
+import { CHAINS } from '../../../src/core/restate/values.ts';
+import { patchChains } from '../../../src/engines/restate/format/encode.ts';
+import { raceSeals, SURPLUS } from '../restate/racedSeal.ts';
+import { runRestatectl } from '../restate/restatectl.ts';
+import { eventually } from '../restate.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
 /** Returns the node that has a replica of partition 0 without leading it. */
@@ -15,6 +22,18 @@ function editSnapshotUrl(lab: RestateLab, from: string, to: string): Promise<unk
   return lab.configure(({ partitionSnapshots }) => {
     partitionSnapshots.url = partitionSnapshots.url.replace(from, to);
   });
+}
+
+/** Writes the chains that an earlier release could calculate: a segment includes the records beyond its end. */
+async function shiftLsns({ sandbox }: RestateLab): Promise<void> {
+  await raceSeals(sandbox);
+  const segments = (await sandbox.chains()).logs.get(0);
+  const shifted = segments.with(-1, { ...segments.at(-1), base: segments.at(-1).base + SURPLUS });
+  const { registers } = sandbox.cluster;
+  const { version, bytes } = await registers.get(CHAINS);
+  const value = { version: FIRST_GUESS, bytes: patchChains(bytes, FIRST_GUESS, new Map([[0, shifted]])) };
+  await registers.compareAndSet(CHAINS, version, value);
+  await sandbox.restart();
 }
 
 /** Accidents of the partitions, and of their snapshots. */
@@ -43,6 +62,25 @@ export const PARTITION_CASES: readonly RestateCase[] = [
       await editSnapshotUrl(lab, 's3://', 's3://wrong-');
     },
     tasks: [[/`partitionSnapshots`/, (lab) => editSnapshotUrl(lab, 's3://wrong-', 's3://')]],
+  },
+  {
+    accident: 'a rebuild has ended a segment after records that its seal had left out',
+    codes: ['LSNS_SHIFTED'],
+    programs: ['s3'],
+    cause: async (lab) => {
+      await shiftLsns(lab);
+      expect((await lab.run(['verify'])).stdout).toContain('LSNS_SHIFTED');
+    },
+    tasks: [
+      [
+        /take partition snapshots and trim/,
+        async (lab, screen) => {
+          const [, command] = /`restatectl ([^`]+)`/.exec(screen);
+          await runRestatectl(...command.split(' '));
+          await eventually('the trim', async () => !(await lab.listProblems()).includes('LSNS_SHIFTED'));
+        },
+      ],
+    ],
   },
   {
     accident: 'the only node restarts without its worker role',

@@ -1,6 +1,6 @@
 import type { RestateSandbox } from '../restate.ts';
 
-const SURPLUS = 2n;
+export const SURPLUS = 2n;
 
 /**
  * Gives every log a new segment with payments, and leaves the log-servers as a seal does that overtakes an append:

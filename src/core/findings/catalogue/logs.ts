@@ -190,6 +190,21 @@ export const LOG_FINDINGS = {
       'too few servers are left for their last loglets.',
     remedy: 'Bring back or add enough servers with free disk space for a new loglet.',
   },
+  // Listed before the findings about stopped partitions, because it may be their cause.
+  LSNS_SHIFTED: {
+    severity: 'critical',
+    engines: ['restate'],
+    meaning:
+      'Restate: the records of a log state other LSNs than its chain gives them, ' +
+      'because a recovery has ended a segment at the wrong record.',
+    summary: 'A recovery has shifted the LSNs of a log, so calls may have run twice or may never finish.',
+    doNot: 'Do not add a node or reset a partition, because the replica would replay the shifted records.',
+    many: ({ logs, first }) => `The LSNs of ${logs} are shifted. ${first}`,
+    remedy:
+      'Kill the calls that hang, oldest first, and reconcile their data. Then take partition snapshots and trim the logs. ' +
+      'If the nodes keep crashing, restore a moment from before the metadata was lost.',
+    weighs: 'loss',
+  },
   PARTITION_BROKEN: {
     severity: 'critical',
     engines: ['restate'],

@@ -1,5 +1,6 @@
 import type { AccessFailure } from '../../evidence.ts';
 import type { IgnoredRegister } from '../../restate/application/recoveredServices.ts';
+import type { ShiftedLog } from '../../restate/logs/statedLsns.ts';
 import type { StalledReplica } from '../../restate/logs/workingCopies.ts';
 import type { LostMajority } from '../../restate/nodes/lostMajority.ts';
 import type { MovedNode } from '../../restate/rebuild/movedNodes.ts';
@@ -22,6 +23,8 @@ export interface RestateState
   readonly lostMajority?: LostMajority | undefined;
   /** See `findMomentBeforeRollback`. It is looked for only if a partition has stopped. */
   readonly beforeRollback?: number | undefined;
+  /** Absent if the chains were not compared with their records. */
+  readonly shiftedLogs?: readonly ShiftedLog[] | undefined;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
   readonly storeAccessFailure: AccessFailure | undefined;
   /** The configuration file of the standby. */

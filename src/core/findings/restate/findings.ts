@@ -7,9 +7,10 @@ import { copyChecks } from './checks/copies.ts';
 import { logChecks } from './checks/logs.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
 import { nodeChecks } from './checks/nodes.ts';
+import { lsnsShifted } from './checks/shiftedLsns.ts';
 import type { RestateState } from './clusterState.ts';
 
-const CHECKS = [...metaStoreChecks, ...nodeChecks, ...logChecks, ...copyChecks, ...backupChecks];
+const CHECKS = [...metaStoreChecks, ...nodeChecks, ...logChecks, lsnsShifted, ...copyChecks, ...backupChecks];
 
 /** Returns all findings, worst first. It is pure: the same state gives the same list. */
 export function runRestateChecks(state: RestateState): Finding[] {
@@ -31,7 +32,11 @@ export function reportFindings(found: readonly Finding[]): Pick<Assessment, 'fin
 }
 
 /** If one of these findings has no command, the operator must decide before any lesser finding is resolved. */
-const NEED_DECISION: ReadonlySet<string> = new Set<FindingCode>(['METASTORE_SPLIT', 'PARTITION_BROKEN']);
+const NEED_DECISION: ReadonlySet<string> = new Set<FindingCode>([
+  'METASTORE_SPLIT',
+  'PARTITION_BROKEN',
+  'LSNS_SHIFTED',
+]);
 
 function chooseNext(findings: Assessment['findings']): Assessment['next'] {
   // No other advice holds while the addresses lead to several clusters.

@@ -4,7 +4,7 @@ import type { ReportedFinding } from '../../../core/findings/causes.ts';
 import { listAnswered, type NodeIdent, type ReplicaStatus } from '../../../core/restate/evidence.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
-import { assessOnce } from './assessOnce.ts';
+import { type AssessRequest, assessOnce } from './assessOnce.ts';
 
 /**
  * How long a transient finding must last to be reported. A new leader or node seals a log and extends it a
@@ -19,7 +19,7 @@ const PATIENCE_MS = 20_000;
  * Assesses a Restate cluster read-only, even if most nodes are down. Nodes are reported by name, as operators
  * know them.
  */
-export async function assessRestate(context: RestateContext): Promise<Assessment> {
+export async function assessRestate(context: AssessRequest): Promise<Assessment> {
   const { clock } = context;
   // Each finding has its own timer, because one that first appears in a late observation may be transient
   // too.

@@ -11,7 +11,7 @@ import { listAnswered } from '../../../core/restate/evidence.ts';
 import { judgeAppends, listRunning } from '../../../core/restate/logs/workingCopies.ts';
 import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
-import { newestCopy } from '../../../core/restate/sets.ts';
+import { FIRST_GUESS, newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, EPOCH_PREFIX, type Problem, SCHEMA } from '../../../core/restate/values.ts';
 import { observeLostMajority } from '../../restate/archive/lostMajority.ts';
 import type { RestateContext } from '../../restate/context.ts';
@@ -20,6 +20,7 @@ import { withReachableClusters } from '../../restate/moments/unlisted.ts';
 import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
 import { findMomentBeforeRollback } from '../../restate/observe/rollback.ts';
+import { findShiftedLogs } from '../../restate/observe/shiftedLogs.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';
 import { lastTestRestore, newestPoint } from '../backups.ts';
 import { WatchedReads } from '../failedReads.ts';
@@ -35,9 +36,14 @@ import { assessNodes } from './nodes.ts';
 import { assessArchive, assessBackup } from './repository.ts';
 import { describeStandby, findStandby } from './standby.ts';
 
+export interface AssessRequest extends RestateContext {
+  /** Compare the chains with the LSNs in their records, even if no recovery has written the chains. */
+  readonly comparesLsns?: boolean;
+}
+
 /** `copyOf` is set if the cluster is a staging copy of the one with that fingerprint. */
 export async function assessOnce(
-  given: RestateContext,
+  given: AssessRequest,
   copyOf?: bigint,
 ): Promise<{ assessment: Assessment; observation: RestateObservation }> {
   const reads = given.backups && new WatchedReads(given.backups.repository, String(given.fingerprint ?? ''));
@@ -89,6 +95,13 @@ export async function assessOnce(
     ...(await assessArchive(context, fingerprint ?? context.fingerprint, answering)),
   };
   const schema = store.registers.get(SCHEMA);
+  // Only a recovery gives the chains such a high version.
+  const wasRecovered = (store.registers.get(CHAINS)?.version ?? 0) >= FIRST_GUESS;
+  const lsns =
+    given.comparesLsns || wasRecovered ? await findShiftedLogs(cluster, evidence, rebuilt.logs) : undefined;
+  const unchecked = (lsns?.failures ?? []).map(
+    (failure) => `The LSNs in some records were not checked: ${failure}.`,
+  );
   const checked = runRestateChecks({
     ...state,
     ...point,
@@ -105,6 +118,7 @@ export async function assessOnce(
     beforeRollback: copyInfo.partitionCopies.some(hasStopped)
       ? await findMomentBeforeRollback(cluster, evidence, rebuilt)
       : undefined,
+    shiftedLogs: lsns?.shifted,
     standbyConfig: context.standbyConfig,
     storeAccessFailure: store.accessFailure,
     evidence,
@@ -114,7 +128,7 @@ export async function assessOnce(
     hasDeployments: schema !== undefined && listDeployments(schema)?.length !== 0,
     ignoredRegisters: await findIgnoredRegisters(cluster, observation),
     outdated: await outdatedIn(cluster, observation),
-    problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged],
+    problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged, ...unchecked],
   });
   const revised = await withRepository(context, { observation, findings: checked });
   const findings = [...revised, ...(reads?.report(revised) ?? [])];

@@ -60,7 +60,7 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
 export function reportUnfinishedRebuild(): Finding {
   const message =
     'A rebuild has not yet written the chains and the partitions, so the cluster takes no calls. ' +
-    'No record is lost. If the rebuild was interrupted, resume it or run it again.';
+    'No record is lost. If the rebuild has stopped, run it again.';
   return { code: 'METASTORE_STALE', message, next: REBUILD };
 }
 
