@@ -23,8 +23,8 @@ export interface FoundLoglet {
   readonly records: readonly RecordEvidence[];
   /** As the log-servers report it. */
   readonly sequencer?: NodeIncarnation | undefined;
-  /** The base from which the archive has read this loglet, and the end of the records that it took. */
-  readonly archived?: { readonly base: bigint; readonly end: bigint } | undefined;
+  /** The base from which the archive has read this loglet. */
+  readonly archivedBase?: bigint | undefined;
 }
 
 export interface CalculatedBases {
@@ -100,12 +100,11 @@ function describeLoglets(
 ): ReadLoglet[] {
   const anywhere: Bounds = { low: 1n, high: UNBOUNDED };
   return loglets.map((loglet, index) => {
-    const { archived, records } = loglet;
+    const { archivedBase, records } = loglet;
     const stated = index === 0 && start !== undefined ? exactly(start) : anywhere;
-    const high = boundLength(loglet);
     return {
-      base: archived === undefined ? stated : intersect(stated, exactly(archived.base)),
-      length: { low: archived === undefined ? 0n : smallest(high, archived.end - archived.base), high },
+      base: archivedBase === undefined ? stated : intersect(stated, exactly(archivedBase)),
+      length: { low: 0n, high: boundLength(loglet) },
       records,
     };
   });

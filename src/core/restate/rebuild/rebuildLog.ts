@@ -98,15 +98,13 @@ class Walk {
   #describe(index: number): FoundLoglet {
     const { logId, records, sequencers, backedUpEnds } = this.#evidence;
     const logletId = makeLogletId(logId, index);
-    const [archived] = backedUpEnds.flatMap(({ segmentIndex, segmentBase: base, end }) =>
-      segmentIndex === index && base !== undefined ? { base, end } : [],
-    );
+    const archived = backedUpEnds.find((end) => end.segmentIndex === index && end.segmentBase !== undefined);
     return {
       logletId,
       observed: this.#assess(index),
       records: records.get(logletId) ?? [],
       sequencer: sequencers.get(logletId),
-      archived,
+      archivedBase: archived?.segmentBase,
     };
   }
 
