@@ -71,6 +71,9 @@ steps:
       set-aside: >-
         The node is stopped, and its data is moved into a subdirectory. Nothing is deleted, but the restored cluster will not
         have any work that only this node holds.
+      accept-loss: >-
+        The plan lists records that cannot be archived. The restored cluster will not have their work, even if it was
+        acknowledged.
     exits: [0]
     ifItFails: >-
       Nothing was deleted. Do what the output says, such as emptying an external metadata store, and run the guide again.

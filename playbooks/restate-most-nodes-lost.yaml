@@ -16,7 +16,7 @@ now: >-
   run twice, and a partition may stop permanently.
 doNot:
   - command: restarting a surviving node
-    because: its newest records can be archived only while it has the metadata, which may exist only in its memory.
+    because: its newest records are read by the chains, whose last version may exist only in its memory.
   - command: restatectl provision
     because: it creates a different cluster on top of your logs.
   - command: deleting a node's data directory
@@ -70,11 +70,14 @@ steps:
       set-aside: >-
         The node is stopped, and its data is moved into a subdirectory. Nothing is deleted, but the restored cluster will not
         have the last moments of work that only this node holds.
+      accept-loss: >-
+        The plan lists records that cannot be archived. The restored cluster will not have their work, even if it was
+        acknowledged. A rebuild can keep more of it.
     exits: [0, 3]
     ifItFails: Nothing was deleted. Do what the output says, and run the guide again.
     undo: >-
       Stop the nodes. In the directory of each, replace everything else with the contents of data.RUN.old, including the hidden
-      files.
+      files. If it has a replicated-metadata-server.RUN.old, keep that, and put it in place of replicated-metadata-server.
   - do: manual
     id: started
     phase: recovery
@@ -122,15 +125,30 @@ steps:
     ifItFails: Nothing was deleted. If the output names a damaged object, restore the moment that it suggests. Otherwise resume the playbook.
     undo: Stop the nodes, and delete their new data.
   - do: run
+    id: store
+    phase: recovery
+    title: Give the restarted nodes a metadata store
+    when: { answer: { way: rebuild }, finding: METASTORE_LOST, remembered: false }
+    why: A node reports the state of its partitions only after it has joined. The logs accept no records until the next step.
+    command: rebuild-metastore --from-loglets
+    needs: { finding: METASTORE_LOST, not: { finding: WRONG_CLUSTER } }
+    consents:
+      accept-loss: Records that exist only on unreachable log-servers are given up, even if they were acknowledged.
+      accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
+      old-metastore-destroyed: You confirm that no unreachable node will return with its part of the old metadata store.
+    verify: { not: { finding: METASTORE_LOST } }
+    ifItFails: No record was changed. Resume the playbook to continue from where it stopped.
+    undo: Stop the nodes. In the directory of each, put replicated-metadata-server.RUN.old in place of replicated-metadata-server.
+  - do: run
     id: rebuild
     phase: recovery
     title: Continue all logs without the lost nodes
-    when: { answer: { way: rebuild }, finding: RESTORE_ADVISED }
+    when: { answer: { way: rebuild }, finding: [RESTORE_ADVISED, LOGLET_UNSEALABLE] }
     why: >-
       One plan covers the metadata store and all logs. It fills the holes in the surviving records from the archive. The step is
       complete when every partition answers a call.
     command: rebuild-metastore --without-silent
-    needs: { finding: RESTORE_ADVISED, not: { finding: WRONG_CLUSTER } }
+    needs: { finding: [RESTORE_ADVISED, LOGLET_UNSEALABLE], not: { finding: WRONG_CLUSTER } }
     consents:
       lost: >-
         You confirm that the node will never return with its directory. It is removed from every log, and records that only

@@ -1,5 +1,5 @@
 import { grouped } from '../core/compare.ts';
-import type { Assessment } from '../core/findings/assessment.ts';
+import { type Assessment, remembersRegisters } from '../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../core/findings/margin.ts';
 import { isEnsemble } from '../core/logletKinds.ts';
 import { splitList } from '../core/quantities.ts';
@@ -195,7 +195,7 @@ const CHECKS: {
   remembered: (wanted, { assessment: { logServers } }) =>
     asWanted(
       wanted,
-      logServers.some(({ node }) => Object.keys(node?.remembers ?? {}).length > 0),
+      logServers.some(remembersRegisters),
       'A reachable node still has the registers in memory.',
       'No reachable node has the registers in memory.',
     ),

@@ -50,7 +50,7 @@ const RESTATE_REGISTERS = anyOf(
 
 const RESTATE_BASES = anyOf(
   `chunks/sha256-${DIGEST}\\.chunk`,
-  `(?:bases/\\d+-${ULID}|origin|promotion(?:-\\d+)?|withdrawn)\\.json`,
+  `(?:bases/\\d+-${ULID}|unread/${ULID}|origin|promotion(?:-\\d+)?|withdrawn)\\.json`,
   CHECK_OR_RETENTION,
 );
 

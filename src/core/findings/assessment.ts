@@ -5,6 +5,7 @@ import type { NextCommand } from '../commandLine.ts';
 import { incompleteMomentSchema } from '../incompleteMoment.ts';
 import { archiveReportSchema } from '../restate/restore/archiveReport.ts';
 import { RESTORE_PARTS, restoreMeasurementSchema } from '../restate/restore/restoreTime.ts';
+import { NODES } from '../restate/values.ts';
 import { testRestoreSchema } from '../testRestore.ts';
 import { type Cause, causeSchema, findingSchema, type ReportedFinding } from './causes.ts';
 
@@ -263,3 +264,8 @@ export interface Assessment
 }
 export type AssessedLog = Assessment['logs'][number];
 export type AssessedServer = Assessment['logServers'][number];
+
+/** A restarted node may read the nodes configuration from its own disk, but it has no other register. */
+export function remembersRegisters({ node }: AssessedServer): boolean {
+  return Object.keys(node?.remembers ?? {}).some((key) => key !== NODES);
+}

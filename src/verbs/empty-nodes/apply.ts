@@ -1,29 +1,37 @@
-import { attempt, DrError, ignorePortError, isPortError, reasonOf, refusal } from '../../core/errors.ts';
+import { z } from 'zod';
+import { digestOf } from '../../core/canonical.ts';
+import { hasConsent, listSubjects } from '../../core/consent.ts';
+import { DrError, ignorePortError, refusal } from '../../core/errors.ts';
 import type { NodeEvidence } from '../../core/restate/evidence.ts';
-import { listJoined } from '../../core/restate/evidence.ts';
-import { plural } from '../../core/text.ts';
-import { archiveSurvivors } from '../../engines/restate/archive/survivors.ts';
-import { saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
-import type { RestateConnection } from '../../engines/restate/connection.ts';
-import { requireBackups } from '../../engines/restate/connection.ts';
+import { recordUnread } from '../../engines/restate/load/unread.ts';
 import { setDataAsideStep, startNodeStep, stopNodeStep } from '../../engines/restate/nodes/steps.ts';
 import { cachedNodes } from '../../engines/restate/observe/identity.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import type { Draft } from '../../plans/plan.ts';
 import { type Procedure, summarized } from '../../plans/steps.ts';
+import { StepResult } from '../../runs/step.ts';
 import { pollUntil } from '../../system/retry.ts';
-import type { RestateApplying } from '../planTarget.ts';
 import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode, RECREATE_CONTAINER } from './draft.ts';
 import { observeForEmptying } from './observe.ts';
+import { type Emptying, saveSurvivorsSteps } from './saveSurvivors.ts';
 
-type Emptying = RestateApplying<EmptyNodesPlan> & RestateConnection;
+interface Emptied {
+  readonly setAsideAs: string;
+  /** Full sentences about the records that were set aside without being archived. */
+  readonly unread: readonly string[];
+}
 
 /**
  * All nodes are stopped before any is emptied. Otherwise an emptied node would join the ones that still run.
  */
-export function emptyNodesSteps(plan: Draft<EmptyNodesPlan>): Procedure<Emptying, string> {
+export function emptyNodesSteps(plan: Draft<EmptyNodesPlan>): Procedure<Emptying, Emptied> {
   const { nodes, startsNodes, missing } = plan;
   const all = nodes.map(({ name }) => name).join(', ');
+  const started = [...nodes, ...(plan.temporaryStore?.paused ?? [])];
+  const failures = new StepResult<readonly string[] | undefined>(
+    z.array(z.string()).optional().catch(undefined),
+  );
+  const listUnread = (): string[] => [...new Set([...(plan.unarchived ?? []), ...(failures.optional ?? [])])];
   const moving = (name: string) => `Move all data of ${name} into a subdirectory, without deleting it.`;
   return {
     steps: [
@@ -33,35 +41,39 @@ export function emptyNodesSteps(plan: Draft<EmptyNodesPlan>): Procedure<Emptying
         isReadOnly: true,
         run: assertUnchanged,
       },
-      missing !== undefined && {
-        name: 'save the survivors',
-        describe:
-          `${plan.mustArchive ? 'Back' : 'If possible, back'} up the metadata and the newest records of ${all}, ` +
-          'and flush the partition state to disk.',
-        run: saveSurvivors,
-      },
+      ...(missing === undefined ? [] : saveSurvivorsSteps(plan, failures)),
       ...summarized(
         `Stop ${all}.`,
         nodes.map((node) => stopNodeStep(node, `Stop ${node.name}.`, 'in order')),
       ),
+      hasConsent(plan.needs, 'accept-loss') && {
+        name: 'note the unread data',
+        describe: 'Note the records that were not archived, so that the restore reports them.',
+        isNeeded: () => listUnread().length > 0,
+        run: (input) => noteUnread(input, listUnread()),
+      },
       ...summarized(
         moving(all),
         nodes.map((node) => setDataAsideStep(node, moving(node.name))),
       ),
       ...summarized(
-        `Start ${all}.`,
-        startsNodes ? nodes.map((node) => startNodeStep(node, `Start ${node.name}.`)) : [],
+        `Start ${started.map(({ name }) => name).join(', ')}.`,
+        startsNodes ? started.map((node) => startNodeStep(node, `Start ${node.name}.`)) : [],
       ),
       startsNodes && { name: 'verify', describe: 'Check that the nodes stay empty.', run: assertStayEmpty },
     ],
-    result: ({ journal }) => `data.${journal.runId}.old`,
+    result: ({ journal }) => ({ setAsideAs: `data.${journal.runId}.old`, unread: listUnread() }),
   };
 }
 
 /** A saved plan may be applied after the nodes were restored, or after they have begun to serve calls. */
 async function assertUnchanged(input: Emptying): Promise<void> {
   const { plan } = input;
-  const now = draftEmptyNodes(await observeForEmptying(input), new Set(plan.nodes.map(({ name }) => name)));
+  const now = draftEmptyNodes(
+    await observeForEmptying(input),
+    new Set(plan.nodes.map(({ name }) => name)),
+    listSubjects(plan.given, 'accept-loss'),
+  );
   const isStated = (node: PlannedNode): boolean =>
     plan.nodes.some(
       (reviewed) =>
@@ -70,53 +82,24 @@ async function assertUnchanged(input: Emptying): Promise<void> {
         (reviewed.mayHoldOldRecords || !node.mayHoldOldRecords) &&
         (reviewed.mayHoldNewWork || !node.mayHoldNewWork),
     );
-  if (now.decision === 'apply' && now.nodes.length === plan.nodes.length && now.nodes.every(isStated)) return;
+  const hasSameNodes = now.nodes.length === plan.nodes.length && now.nodes.every(isStated);
+  const hasSameStore = digestOf(now.temporaryStore ?? null) === digestOf(plan.temporaryStore ?? null);
+  if (now.decision === 'apply' && hasSameNodes && hasSameStore) return;
   throw refusal('E_PLAN_OUT_OF_DATE', {
     message: 'The contents of the nodes have changed since the plan was made.',
     hint: 'Plan again.',
   });
 }
 
-/**
- * The registers and the partitions' newest state may exist only in the memory of the survivors. Saving them keeps
- * a rebuild possible if the data is moved back. A recovery account often may only read the repository, so a failure
- * is only a warning, unless the plan has promised to archive the records.
- */
-async function saveSurvivors(input: Emptying): Promise<void> {
-  const { cluster, plan, reporter } = input;
-  const context = {
-    ...requireBackups(input),
-    expected: { name: input.name, fingerprint: BigInt(plan.cluster.id) },
-  };
-  const survivors = listJoined(await cluster.observe());
-  const tryTo = async (what: string, act: () => Promise<unknown>): Promise<void> => {
-    const failure = await attempt(act);
-    if (isPortError(failure)) reporter.warn(`Could not ${what}: ${reasonOf(failure)}`);
-  };
-  const added = survivors.length === 0 ? undefined : await attempt(() => archiveSurvivors(context));
-  if (typeof added === 'number') {
-    reporter.note(`The surviving nodes added ${plural(added, 'record')} to the archive.`);
-  } else {
-    const reason = added === undefined ? 'no surviving node has joined the cluster.' : reasonOf(added);
-    const message = `Could not archive the surviving records: ${reason}`;
-    if (plan.mustArchive) throw unarchived(message);
-    reporter.warn(message);
-  }
-  if (survivors.length > 0)
-    await tryTo('back up the metadata', async () =>
-      saveSet(context, await takeSet(cluster, context.expected)),
-    );
-  for (const { address, ident } of survivors)
-    if (ident.roles.includes('worker'))
-      await tryTo(`flush the partitions at ${address}`, () => cluster.flushPartitions(address));
-}
-
-function unarchived(message: string): DrError {
-  return new DrError('E_STILL_NEEDED', {
-    message: `${message} A restore would lose their work, so no node was stopped.`,
-    hint:
-      'Remove the cause, for example with credentials that can write to the repository, and run the command again. ' +
-      '`vlog-dr rebuild-metastore --without-silent` keeps that work without the archive.',
+async function noteUnread(input: Emptying, reasons: readonly string[]): Promise<void> {
+  const { plan, journal, clock } = input;
+  await recordUnread(input, {
+    fingerprint: plan.cluster.id,
+    runId: journal.runId,
+    // A restore compares this time with the nodes' clocks, which may be ahead of this machine's.
+    at: Math.max(clock.now(), plan.dataUntil ?? 0),
+    nodes: plan.nodes.filter(({ mayHoldOldRecords }) => mayHoldOldRecords).map(({ name }) => name),
+    reasons,
   });
 }
 

@@ -16,6 +16,6 @@ export const emptyNodesCommand: Command<App, 'empty-nodes'> = async (app, _, opt
   const named = options.list('setAside');
   const unknown = named.find((name) => observed.remains.nodes.every((node) => node.name !== name));
   if (unknown !== undefined) throw usageError(`--set-aside names ${unknown}, but there is no such node.`);
-  const plan = planEmptyNodes(observed, new Set(named));
+  const plan = planEmptyNodes(observed, new Set(named), new Set(options.list('acceptLoss')));
   return await finishPlan(app, connection, { plan, kind: emptyNodesKind }, options);
 };

@@ -1,12 +1,13 @@
 import { z } from 'zod';
 import { type Frozen, fingerprintSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { planConsents } from '../../core/consent.ts';
+import { type AcceptedLoss, planConsents, type Risk } from '../../core/consent.ts';
 import { holdsData, judgeRemains, type NodeContents } from '../../core/restate/nodes/remains.ts';
 import { inflect, listed, listOf, momentText } from '../../core/text.ts';
 import { type Draft, plannedResult } from '../../plans/plan.ts';
 import { restateHead } from '../restatePlanHead.ts';
 import type { EmptyingState } from './observe.ts';
+import { keptBySchema, planRescue, type Rescue, temporaryStoreSchema } from './rescue.ts';
 import type { StuckCluster } from './stuck.ts';
 
 const nodeSchema = z.strictObject({
@@ -47,8 +48,18 @@ export const emptyNodesPlanSchema = z.strictObject({
    * add their records to the archive.
    */
   missing: z.array(z.string()).exactOptional(),
-  /** Present if the plan relies on archiving those records, because they hold more than a few seconds of work. */
+  /** The addresses of the log-servers whose records were examined. */
+  survivors: z.array(z.string()).exactOptional(),
+  /** Present if they hold records that the archive lacks, and that are archived first. */
   mustArchive: z.literal(true).exactOptional(),
+  /** The logs of those records. */
+  archivedLogs: z.array(z.string()).exactOptional(),
+  /** Present if survivors serve those records only after they have joined a metadata store. */
+  temporaryStore: temporaryStoreSchema.exactOptional(),
+  /** Full sentences about the records that are set aside without being archived. */
+  unarchived: z.array(z.string()).exactOptional(),
+  /** Present if records may be lost: the recovery that keeps them instead. */
+  keptBy: keptBySchema.exactOptional(),
   /** Present if the nodes are a copy of the configured cluster. */
   isCopy: z.literal(true).exactOptional(),
   /** The moment to restore, if later ones would stop a partition again. */
@@ -59,22 +70,30 @@ export type EmptyNodesPlan = Frozen<z.infer<typeof emptyNodesPlanSchema>>;
 export const emptyNodesResultSchema = plannedResult(emptyNodesPlanSchema.shape, {
   /** The name of the subdirectory, in each node's directory, that now holds its data. */
   setAsideAs: z.string(),
+  /** Present if records were set aside without being archived: full sentences about them. */
+  unread: z.array(z.string()).exactOptional(),
 });
 
 /**
  * Plans to empty every node that holds data, because a single one that is left prevents the restore. Pure.
  */
-export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<string>): Draft<EmptyNodesPlan> {
+export function draftEmptyNodes(
+  state: EmptyingState,
+  setAside: ReadonlySet<string>,
+  acceptLoss: AcceptedLoss = new Set(),
+): Draft<EmptyNodesPlan> {
   const { backedUp, remains, stuck } = state;
   const missing = stuck?.lostMajority?.missing;
   const occupied = remains.nodes.filter(holdsData);
   const nodes = occupied.map((node) => planNode(node, state));
-  const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied);
+  const rescue = planRescue(state);
+  const obstacles = nodes.length === 0 ? [] : findObstacles(state, occupied, rescue);
   // No consent overrides an obstacle.
-  const asked = obstacles.length > 0 ? [] : nodes.map(({ name }) => name);
-  const risks = asked.map((subject) => ({ kind: 'set-aside', subject }) as const);
-  const { needs, given } = planConsents(risks, ({ subject }) => consented.has(subject));
-  const isRefused = obstacles.length > 0 || given.length < asked.length;
+  const risks = obstacles.length > 0 ? [] : listConsents(nodes, rescue, acceptLoss);
+  const { needs, given } = planConsents(risks, ({ kind, subject }) =>
+    (kind === 'set-aside' ? setAside : acceptLoss).has(subject),
+  );
+  const isRefused = obstacles.length > 0 || given.length < needs.length;
   const unheard = remains.nodes.filter(({ holds }) => holds === 'unknown').map(({ name }) => name);
   return {
     schemaVersion: 1,
@@ -85,18 +104,50 @@ export function draftEmptyNodes(state: EmptyingState, consented: ReadonlySet<str
     startsNodes: state.storeKind === 'builtin',
     ...((state.isReplaced || state.isStandby) && { isForStandby: true }),
     ...omitUndefined({ missing, restoreTo: stuck?.restoreTo }),
-    ...(stuck?.lostMajority?.laterWork === 'complete' && { mustArchive: true }),
+    ...describeRescue(state, rescue),
     ...(state.isCopy && { isCopy: true }),
     needs,
     given,
     decision: nodes.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
-    problems: obstacles.length > 0 ? obstacles : listRisks(state, nodes),
+    problems: obstacles.length > 0 ? obstacles : listRisks(state, nodes, rescue),
     assumptions: listOf(
       nodes.length > 0 && 'The nodes have `auto-provision = false` when they start again.',
       unheard.length > 0 && `${listed(unheard)} could not be examined, and will not be changed.`,
       missing !== undefined && `${listed(missing)} will never be started with the old data.`,
     ),
   };
+}
+
+/** If the operator accepts the loss of a log that can be archived, the run continues even if archiving fails. */
+function listConsents(
+  nodes: readonly PlannedNode[],
+  { lost, archivedLogs }: Rescue,
+  acceptLoss: AcceptedLoss,
+): (Risk & { readonly subject: string })[] {
+  const losses = new Set([...lost, ...archivedLogs.filter((logId) => acceptLoss.has(logId))]);
+  return [
+    ...nodes.map(({ name }) => ({ kind: 'set-aside', subject: name }) as const),
+    ...[...losses].map((subject) => ({ kind: 'accept-loss', subject }) as const),
+  ];
+}
+
+function describeRescue(
+  { stuck }: EmptyingState,
+  { archivedLogs, temporaryStore, reasons, keptBy }: Rescue,
+): Pick<
+  EmptyNodesPlan,
+  'survivors' | 'mustArchive' | 'archivedLogs' | 'temporaryStore' | 'unarchived' | 'keptBy'
+> {
+  const reachable = stuck?.lostMajority?.records?.survivors.reachable;
+  const mustArchive = archivedLogs.length > 0 ? true : undefined;
+  return omitUndefined({
+    survivors: reachable && [...reachable.values()],
+    mustArchive,
+    archivedLogs: mustArchive && archivedLogs,
+    temporaryStore,
+    unarchived: reasons.length > 0 ? reasons : undefined,
+    keptBy: mustArchive || reasons.length > 0 ? keptBy : undefined,
+  });
 }
 
 function planNode(
@@ -113,7 +164,11 @@ function planNode(
   };
 }
 
-function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]): string[] {
+function findObstacles(
+  state: EmptyingState,
+  occupied: readonly NodeContents[],
+  { temporaryStore }: Rescue,
+): string[] {
   const { backedUp, remains, stuck } = state;
   const own = occupied.filter(({ other }) => other === undefined).map(({ name }) => name);
   const couldKeepData = own.length > 0 && !state.isReplaced && judgeRemains(remains) === undefined;
@@ -126,13 +181,13 @@ function findObstacles(state: EmptyingState, occupied: readonly NodeContents[]):
       stuck === undefined &&
       `There is data of this cluster on ${listed(own)}, and nothing shows that the repository has more. ` +
         '`vlog-dr assess` says how to recover with that data.',
-    ...occupied.map((node) => findNodeObstacle(state, node)),
+    ...[...occupied, ...(temporaryStore?.paused ?? [])].map((node) => findNodeObstacle(state, node)),
   );
 }
 
 function findNodeObstacle(
   { remains, controlledBy, locations }: EmptyingState,
-  { name, address, other }: NodeContents,
+  { name, address, other }: Pick<NodeContents, 'name' | 'address' | 'other'>,
 ): string | false {
   if (other?.restoredAt !== undefined)
     return (
@@ -159,14 +214,11 @@ function findNodeObstacle(
 
 function describeStuck({ lostMajority, stoppedPartitions, restoreTo }: StuckCluster): string {
   if (lostMajority !== undefined)
-    return listOf(
+    return (
       `The logs cannot continue without ${listed(lostMajority.missing)}. ` +
-        'If you can start the missing nodes with their data, do that instead, and nothing is lost.',
-      lostMajority.laterWork === 'incomplete' &&
-        'The surviving nodes may hold work that cannot be archived, because they lack or do not serve some records.',
-      lostMajority.archivedUntil === undefined &&
-        'The archive is not known to be current, so `vlog-dr rebuild-metastore --without-silent` may keep more work.',
-    ).join(' ');
+      'If you can start the missing nodes with their data, do that instead, and nothing is lost.' +
+      (lostMajority.archivedUntil === undefined ? ' The archive is not known to be current.' : '')
+    );
   const stopped = `${inflect(stoppedPartitions.length, 'partition')} ${listed(stoppedPartitions.map(String))}`;
   return restoreTo === undefined
     ? `No replica of ${stopped} works. If a record has stopped them, restore a moment before that record.`
@@ -177,6 +229,7 @@ function describeStuck({ lostMajority, stoppedPartitions, restoreTo }: StuckClus
 function listRisks(
   { backedUp, provisionsItself, halfRestored, stuck }: EmptyingState,
   nodes: readonly PlannedNode[],
+  { archivedLogs, reasons }: Rescue,
 ): string[] {
   const old = nodes.filter((node) => node.mayHoldOldRecords).map(({ name }) => name);
   const used = nodes.filter((node) => node.mayHoldNewWork).map(({ name }) => name);
@@ -188,9 +241,11 @@ function listRisks(
     old.length > 0 &&
       `${listed(old)} may hold the ONLY COPY of work after ${momentText(backedUp.dataUntil ?? 0)}, ` +
         'where the repository ends. ' +
-        (stuck?.lostMajority?.laterWork === 'complete'
+        (archivedLogs.length > 0
           ? 'The later records are archived first, but the restore uses only those that it can prove consistent.'
           : `The restored cluster ${stuck?.lostMajority ? 'may' : 'will'} not have that work.`),
+    reasons.length > 0 &&
+      `${reasons.join(' ')} The restored cluster will LOSE that work, even if it was acknowledged.`,
     used.length > 0 &&
       `${listed(used)} may hold the ONLY COPY of calls that another cluster has accepted. ` +
         'The restored cluster will not have those calls.',

@@ -1,15 +1,16 @@
 import { ignorePortError, refusal } from '../../core/errors.ts';
-import type { StoreKind } from '../../core/restate/evidence.ts';
-import type { Remains } from '../../core/restate/nodes/remains.ts';
+import { listAnswered, type StoreKind } from '../../core/restate/evidence.ts';
+import type { NodeContents, Remains } from '../../core/restate/nodes/remains.ts';
 import { hasReached } from '../../core/restate/standby/standby.ts';
 import { findStagingCopy } from '../../engines/assess/restate/moves.ts';
 import type { NodeControl } from '../../engines/restate/cluster.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
+import type { RestateContext } from '../../engines/restate/context.ts';
 import { findHalfRestored } from '../../engines/restate/load/claim.ts';
 import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
 import { identAt } from '../../engines/restate/nodes/nodeControl.ts';
 import { type BackedUp, readBackedUp } from '../../engines/restate/observe/backedUp.ts';
-import { detectStoreKind } from '../../engines/restate/observe/observe.ts';
+import { detectStoreKind, observeAllNodes } from '../../engines/restate/observe/observe.ts';
 import { observeRemains } from '../../engines/restate/observe/remains.ts';
 import { readState } from '../../engines/restate/standby/state.ts';
 import { readPromotion } from '../../repository/restate/bases/promotions.ts';
@@ -17,8 +18,10 @@ import type { StuckCluster } from './stuck.ts';
 import { observeStuck } from './stuck.ts';
 
 export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locations'> {
-  readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil'>;
+  readonly backedUp: Pick<BackedUp, 'fingerprint' | 'dataUntil' | 'registers'>;
   readonly remains: Remains;
+  /** The addresses of the nodes that answer. */
+  readonly answering: readonly string[];
   readonly storeKind: StoreKind;
   /** The absolute `base-dir` of each node that reports one, by address. */
   readonly baseDirs: ReadonlyMap<string, string>;
@@ -33,17 +36,27 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly stuck?: StuckCluster | undefined;
 }
 
+async function requireBackedUp(context: RestateContext): Promise<BackedUp> {
+  const backedUp = await readBackedUp(context);
+  if (backedUp !== undefined) return backedUp;
+  throw refusal('E_CONFIG', {
+    message: 'Nodes are emptied only for a restore, and no cluster to restore is known.',
+    hint: 'Set `repository` and `cluster.fingerprint` in the configuration to those of the lost cluster.',
+  });
+}
+
+/** Finds out what each node holds, without logging in to its machine. */
+export async function observeContents(context: RestateContext): Promise<readonly NodeContents[]> {
+  const backedUp = await requireBackedUp(context);
+  return (await observeRemains({ ...context, backedUp, skipsRemoteDirectories: true })).nodes;
+}
+
 export async function observeForEmptying(connection: RestateConnection): Promise<EmptyingState> {
   const context = withUnlistedClusters(connection);
-  const backedUp = await readBackedUp(context);
-  if (backedUp === undefined)
-    throw refusal('E_CONFIG', {
-      message: 'Nodes are emptied only for a restore, and no cluster to restore is known.',
-      hint: 'Set `repository` and `cluster.fingerprint` in the configuration to those of the lost cluster.',
-    });
+  const backedUp = await requireBackedUp(context);
   const remains = await observeRemains({ ...context, backedUp, skipsRemoteDirectories: false });
   const { controlledBy, locations } = context.processControl;
-  const [observed, settings] = await Promise.all([context.cluster.observe(), context.cluster.settings()]);
+  const [observed, settings] = await Promise.all([observeAllNodes(context), context.cluster.settings()]);
   const baseDirs = observed.flatMap(({ address }) => {
     const { baseDir } = settings.find(({ nodeId }) => nodeId === identAt(observed, address)?.node?.id) ?? {};
     return baseDir?.startsWith('/') ? [[address, baseDir] as const] : [];
@@ -74,6 +87,7 @@ export async function observeForEmptying(connection: RestateConnection): Promise
     baseDirs: new Map(baseDirs),
     backedUp,
     remains: { ...remains, nodes },
+    answering: listAnswered(observed).map(({ address }) => address),
     controlledBy,
     locations,
     storeKind: detectStoreKind(context.cluster.registers),

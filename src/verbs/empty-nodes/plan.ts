@@ -1,5 +1,5 @@
 import { nextCommand } from '../../core/commandLine.ts';
-import { missingFlags } from '../../core/consent.ts';
+import { hasConsent, missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { formatTime } from '../../core/moment.ts';
 import type { Advice } from '../../core/text.ts';
@@ -10,6 +10,8 @@ import { actionsText, titleOf } from '../../plans/text.ts';
 import type { RestatePlanKind } from '../planTarget.ts';
 import { emptyNodesSteps } from './apply.ts';
 import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './draft.ts';
+import { adviseKeeping } from './rescue.ts';
+import { describeStoreUndo } from './saveSurvivors.ts';
 
 export const planEmptyNodes = planner(draftEmptyNodes, emptyNodesSteps);
 
@@ -58,6 +60,8 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
   steps: emptyNodesSteps,
   text: emptyNodesText,
   next: (plan, typed) => (plan.decision === 'nothing to do' ? RESTORE : nextByDecision(plan, typed)),
+  wayWithoutLoss: (plan) =>
+    hasConsent(missingFlags(plan), 'accept-loss') ? adviseKeeping(plan.keptBy) : undefined,
   refuseUnlessApplicable: (plan) =>
     plan.needs.length === 0
       ? refuseByDecision(plan, 'E_NOT_RESTORABLE')
@@ -67,15 +71,21 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
           (missing) => `Add ${missing.join(' ')}.`,
         ),
   apply: async (plan, context) => {
-    const setAsideAs = await runProcedure(emptyNodesSteps(plan), { ...context.connection, ...context, plan });
+    const { setAsideAs, unread } = await runProcedure(emptyNodesSteps(plan), {
+      ...context.connection,
+      ...context,
+      plan,
+    });
     const names = listed(plan.nodes.map(({ name }) => name));
     return {
-      results: { setAsideAs },
+      results: unread.length > 0 ? { setAsideAs, unread } : { setAsideAs },
       text: listOf(
         // Only a restart shows whether the operator has run the printed commands.
         plan.startsNodes || context.processControl.controlledBy === 'tool'
           ? `Emptied: ${names}. The data of each node is now in its subdirectory ${setAsideAs}.`
           : `Run the commands above, which move the data of ${names} into the subdirectory ${setAsideAs}.`,
+        describeStoreUndo(plan, context.journal.runId),
+        unread.length > 0 && `WARN: that data was set aside UNREAD in part. ${unread.join(' ')}`,
         !plan.startsNodes &&
           'The nodes are stopped. ' +
             'Give them an empty metadata store and `auto-provision = false`, and start them.',

@@ -10,7 +10,7 @@ import { observeLostMajority } from '../../engines/restate/archive/lostMajority.
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { selectMoment } from '../../engines/restate/moments/select.ts';
-import { observeRestate } from '../../engines/restate/observe/observe.ts';
+import { observeRestate, type RestateObservation } from '../../engines/restate/observe/observe.ts';
 import { watchReplicas } from '../../engines/restate/observe/replicaProgress.ts';
 import { findMomentBeforeRollback } from '../../engines/restate/observe/rollback.ts';
 
@@ -30,10 +30,7 @@ export async function observeStuck(
   connection: RestateConnection,
   fingerprint: bigint,
 ): Promise<StuckCluster | undefined> {
-  const { evidence } = await observeRestate(
-    { ...connection, fingerprint },
-    { useRepository: true, backups: [], dataDirs: [], stated: { nodes: [] }, skipsRemoteDirectories: true },
-  );
+  const { evidence } = await observeEvidence(connection, fingerprint);
   const lostMajority = await observeLostMajority(connection, evidence);
   if (lostMajority !== undefined)
     return { lostMajority, stoppedPartitions: [], ...(await checkRestore(connection, 'latest')) };
@@ -42,6 +39,13 @@ export async function observeStuck(
   const restoreTo = await findMomentBeforeRollback(connection.cluster, evidence, rebuildSet(evidence));
   const wanted = restoreTo === undefined ? 'latest' : formatTime(restoreTo);
   return { stoppedPartitions, ...omitUndefined({ restoreTo }), ...(await checkRestore(connection, wanted)) };
+}
+
+export function observeEvidence(context: RestateContext, fingerprint: bigint): Promise<RestateObservation> {
+  return observeRestate(
+    { ...context, fingerprint },
+    { useRepository: true, backups: [], dataDirs: [], stated: { nodes: [] }, skipsRemoteDirectories: true },
+  );
 }
 
 async function listStoppedPartitions(context: RestateContext, evidence: SetEvidence): Promise<number[]> {

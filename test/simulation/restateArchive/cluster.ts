@@ -57,6 +57,7 @@ export class ModelCluster {
       observeNode: call((address: string) => this.#observe(address)),
       identify: call((address: string) => this.#identify(address)),
       copies: call(this.#copies),
+      digest: call(this.#digest),
       readTime: call(readTime),
       findTail: call((logId: number) => ({ state: 'open', lsn: tailOf(this.#truth.log(logId)) })),
       applicationSettings: call(() => [{ nodeId: 1, values: { 'default-journal-retention': '1d' } }]),
@@ -180,9 +181,20 @@ export class ModelCluster {
   /** Only a survivor is asked, because a sequencer answers otherwise. */
   readonly #copies = (address: string, logletIds: readonly bigint[]) =>
     (this.survivor === undefined ? [] : logletIds).map((logletId) => {
-      const { tail, sealed } = this.#askSequencer(address, logletId);
+      const { tail, sealed } = this.#exists(logletId)
+        ? this.#askSequencer(address, logletId)
+        : { tail: 1n, sealed: false };
       return { logletId, localTail: tail, knownGlobalTail: tail, sealed, trimPoint: 0n };
     });
+
+  #exists(logletId: bigint): boolean {
+    return this.#truth.line.logs.some(({ segments }, logId) =>
+      segments.some(({ index }) => makeLogletId(logId, index) === logletId),
+    );
+  }
+
+  readonly #digest = (address: string, range: Parameters<RecordAccess['read']>[1]) =>
+    this.#read(address, range).records.map(({ offset }) => ({ from: offset, to: offset, state: 'exists' }));
 
   readonly #read = (
     _address: string,

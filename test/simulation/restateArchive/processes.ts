@@ -2,6 +2,7 @@ import { toJson } from '../../../src/core/codec/common.ts';
 import { DrError, isPortError } from '../../../src/core/errors.ts';
 import { logId } from '../../../src/core/ids.ts';
 import type { FollowEvent } from '../../../src/engines/common/follow/status.ts';
+import { ClusterWatch } from '../../../src/engines/restate/archive/clusterWatch.ts';
 import { archiveSurvivors } from '../../../src/engines/restate/archive/survivors.ts';
 import { backupRecords } from '../../../src/engines/restate/backup/backupRecords.ts';
 import { beginPointBase } from '../../../src/engines/restate/backup/createPoint.ts';
@@ -74,11 +75,14 @@ export function backUpOnce(world: World, process: Process): Promise<string> {
 
 /** The first step of `empty-nodes` after the loss of a majority. */
 export function saveSurvivors(world: World, process: Process): Promise<string> {
-  const saving = archiveSurvivors(requireBackups(process.connection));
+  const context = requireBackups(process.connection);
+  const saving = new ClusterWatch(context)
+    .poll()
+    .then((view) => archiveSurvivors(context, { ...view, waiting: [], knowledge: 'remembered' }));
   return runCommand(
     world,
     process,
-    saving.then((count) => `${count} records`),
+    saving.then(({ count }) => `${count} records`),
   );
 }
 

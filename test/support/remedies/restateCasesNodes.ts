@@ -88,6 +88,28 @@ export const LOST_ZONE: RestateCase = {
   ],
 };
 
+export const REBOOTED_SURVIVOR: RestateCase = {
+  accident: 'two of three nodes are destroyed after the follower has died, and the third one reboots',
+  codes: ['RESTORE_ADVISED', 'METASTORE_LOST'],
+  nodes: 3,
+  programs: ['s3'],
+  cause: async (lab) => {
+    await lab.sandbox.settled();
+    await lab.follow();
+    await lab.awaitRestorable();
+    await lab.killFollower();
+    await lab.pay();
+    // The records that prove the cut behind a payment follow it, so only the next payments may be lost.
+    const at = Date.now();
+    await lab.pay();
+    await lab.must('sandbox kill n1 n2 n3');
+    await lab.must('sandbox wipe n2 n3');
+    await lab.must('sandbox start n1');
+    lab.allowance = { restorePoint: { at, until: Date.now(), newestAt: Date.now() } };
+  },
+  tasks: LOST_ZONE.tasks,
+};
+
 /** Accidents of the nodes, and of the way to them. */
 export const NODE_CASES: readonly RestateCase[] = [
   STOPPED_NODE,

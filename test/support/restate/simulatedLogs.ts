@@ -63,6 +63,10 @@ export class SimulatedLogs {
       observeNode: (address) => this.#observe(address),
       identify: async (address) => this.#ident(await this.#reach(address)),
       readTime: (address) => this.#reach(address).then(() => this.now),
+      digest: async (address, range) => {
+        const { records: held } = await this.#read(address, range);
+        return held.map(({ offset }) => ({ from: offset, to: offset, state: 'exists' }));
+      },
       copies: async (address, ids) => {
         await this.#reach(address);
         return ids.map((logletId) => {

@@ -2,6 +2,7 @@ import { listed, momentText } from '../../text.ts';
 import { fMajority, membersOf, showsExistence } from '../logs/loglets.ts';
 import type { RebuiltSet } from '../rebuild/rebuildSet.ts';
 import { nodeIdAt, type SetEvidence } from '../rebuild/setEvidence.ts';
+import type { SurvivingLog, Survivors } from '../restore/survivingRecords.ts';
 import { toServerId } from '../values.ts';
 
 /** So many log-servers are missing that they may hold the only copies of acknowledged records. */
@@ -13,11 +14,8 @@ export interface LostMajority {
    * surviving nodes hold hardly any work that a restore could not use. A restore is then the better recovery.
    */
   readonly archivedUntil?: number;
-  /**
-   * Present if the surviving nodes may hold more than a few seconds of work beyond the archive. It is `complete`
-   * if they serve every record of that work, so that the archive can be continued with it.
-   */
-  readonly laterWork?: 'complete' | 'incomplete';
+  /** The records that the survivors hold beyond the archive. Absent if they could not be examined. */
+  readonly records?: { readonly survivors: Survivors; readonly logs: readonly SurvivingLog[] };
 }
 
 /**

@@ -25,8 +25,6 @@ export interface ClusterView {
   readonly logs: ReadonlyMap<number, readonly Segment[]>;
   /** The addresses of the nodes that have just answered, by node id. */
   readonly reachable: ReadonlyMap<number, string>;
-  /** Set if the cluster is being given up, so that no later chain will state where a sealed loglet ends. */
-  readonly isFinal?: true;
 }
 
 /** What one joined node caches. */

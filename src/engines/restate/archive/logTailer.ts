@@ -138,10 +138,10 @@ export class LogTailer {
   /**
    * Finds an LSN below which every record is committed. The tail of a sealed loglet counts only once the
    * chain states it, because a seal that loses the race for the chain may have raised the tail on the
-   * log-servers. In a final view it counts at once, as it does in a rebuild.
+   * log-servers.
    */
   async #findTail(
-    { reachable, isFinal }: ClusterView,
+    { reachable }: ClusterView,
     segments: readonly Segment[],
   ): Promise<{ readonly committed: bigint; readonly isExact: boolean }> {
     const { cluster, clock } = this.#context;
@@ -152,8 +152,7 @@ export class LogTailer {
       waitAtMost(clock, SEQUENCER_MS, ignorePortError(call, 'unavailable'));
     const address = reachable.get(sequencer.id);
     const state = address && (await ask(() => cluster.records.askSequencer(address, logletId)));
-    const toLsn = (tail: bigint, isSealed: boolean): bigint =>
-      isSealed && !isFinal ? base : base + tail - 1n;
+    const toLsn = (tail: bigint, isSealed: boolean): bigint => (isSealed ? base : base + tail - 1n);
     if (state) return { committed: toLsn(state.tail, state.sealed), isExact: !state.sealed };
     const holders = nodeset.flatMap((id) => reachable.get(id) ?? []);
     const answers = await Promise.all(holders.map((holder) => ask(() => cluster.copies(holder, [logletId]))));

@@ -1,17 +1,24 @@
-import type { Span } from '../../../core/archive.ts';
-import { ascending, largest } from '../../../core/compare.ts';
-import { attempt, isPortError } from '../../../core/errors.ts';
+import { largest } from '../../../core/compare.ts';
+import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { type LostMajority, listMissingMajority } from '../../../core/restate/nodes/lostMajority.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
+import {
+  findSurvivors,
+  type Survivors,
+  withObstacle,
+} from '../../../core/restate/restore/survivingRecords.ts';
+import { NODES } from '../../../core/restate/values.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { orUnreadable } from '../observe/backedUp.ts';
+import { detectStoreKind } from '../observe/observe.ts';
 import { describeFollowedArchive } from './summary.ts';
+import { surveySurvivors } from './survivors.ts';
 
 const LOGS_AT_A_TIME = 8;
 /** Even a working follower leaves about this much work unarchived, so losing it is no reason for a rebuild. */
@@ -29,32 +36,56 @@ export async function observeLostMajority(
   const archive = new RecordArchive(backups.repository, rebuilt.identity.fingerprint);
   const { value: report } = await orUnreadable(() => describeFollowedArchive(archive, clock.now()));
   const [history, range] = [report?.histories.at(-1), report?.restorable.at(-1)];
-  if (history === undefined || range?.history !== history.number) return { missing };
+  const isRestorable = history !== undefined && range?.history === history.number;
   // Only in an intact archive do the records of the history lead up to the end of the range.
-  const isIntact = range.until >= (history.completeUntil ?? Infinity);
-  const tails = await TaskPool.each(rebuilt.logs, LOGS_AT_A_TIME, async (log) => {
-    const archivedTo = history.logs.find(({ logId }) => logId === String(log.logId))?.to ?? 1n;
-    const tail = await attempt(() => examineTail(cluster, evidence, log, isIntact ? archivedTo : 1n));
-    return isPortError(tail) ? { newest: Infinity, hasHole: true } : tail;
-  });
-  const laterMs = Math.max(...tails.map(({ newest }) => newest)) - range.until;
-  if (laterMs <= FOLLOWER_DELAY_MS) return { missing, archivedUntil: range.until };
-  if (!isIntact || tails.some(({ hasHole }) => hasHole)) return { missing, laterWork: 'incomplete' };
-  return { missing, laterWork: 'complete', ...(laterMs <= MAX_LAG_MS && { archivedUntil: range.until }) };
+  const isIntact = isRestorable && range.until >= (history.completeUntil ?? Infinity);
+  const archivedTo = new Map(isIntact ? history.logs.map(({ logId, to }) => [Number(logId), to]) : []);
+  const survivors = findSurvivors(evidence);
+  const found = survivors && (await ignorePortError(() => surveySurvivors(cluster, survivors, archivedTo)));
+  if (survivors === undefined || found === undefined) return { missing };
+  const canRead = survivors.waiting.length === 0 || (await canCreateStore(cluster, evidence, survivors));
+  const obstacle = !isIntact ? 'unarchived' : canRead ? undefined : 'unjoined';
+  const records = { survivors, logs: obstacle ? found.map((log) => withObstacle(log, obstacle)) : found };
+  if (!isRestorable) return { missing, records };
+  const isComplete = records.logs.every(({ obstacle }) => obstacle === undefined);
+  const advised = { missing, records, archivedUntil: range.until };
+  // The records of a waiting node cannot be dated, but a restore gives up none of them if all can be archived.
+  if (survivors.waiting.length > 0) return isComplete ? advised : { missing, records };
+  const times = await TaskPool.each(rebuilt.logs, LOGS_AT_A_TIME, (log) =>
+    ignorePortError(() => findNewestTime(cluster, evidence, log, archivedTo.get(log.logId) ?? 1n)),
+  );
+  const laterMs = Math.max(...times.map((time) => time ?? Infinity)) - range.until;
+  return laterMs <= (isComplete ? MAX_LAG_MS : FOLLOWER_DELAY_MS) ? advised : { missing, records };
 }
 
 /**
- * Examines the acknowledged records from the LSN `from` on. `newest` is the time of the last one that a surviving
- * node holds, or 0. `hasHole` is set if they lack an earlier one, which a restore cannot get past. Throws
- * `PortError` if a node does not serve its records, as it does not until it has joined.
+ * Whether waiting survivors can be given a temporary metadata store. A working store is never replaced, and the
+ * metadata in a bucket can be written only through a node that has joined.
  */
-async function examineTail(
+async function canCreateStore(
+  { registers }: RestateCluster,
+  { observed }: SetEvidence,
+  { knowledge, reachable }: Survivors,
+): Promise<boolean> {
+  const kind = detectStoreKind(registers);
+  if (knowledge === 'current' || kind === 'object-store') return false;
+  if (kind === 'etcd') return !isPortError(await attempt(() => registers.get(NODES)));
+  const addresses = [...reachable.values()];
+  return observed.some(
+    ({ address, ident }) => addresses.includes(address) && ident?.roles.includes('metadata-server'),
+  );
+}
+
+/**
+ * Returns the time of the last acknowledged record that a surviving node holds from the LSN `from` on, or 0. Throws
+ * `PortError` if a node does not serve its records.
+ */
+async function findNewestTime(
   cluster: RestateCluster,
   { stored }: SetEvidence,
   { segments }: RebuiltLog,
   from: bigint,
-): Promise<{ readonly newest: number; readonly hasHole: boolean }> {
-  const held: Span[] = [];
+): Promise<number> {
   let newest = 0;
   for (const { segment, observed, end } of segments) {
     if (segment.kind !== 'replicated' || observed === undefined) continue;
@@ -67,15 +98,9 @@ async function examineTail(
       const own = (await cluster.digest(address, range)).filter(({ state }) => state === 'exists');
       const last = own.at(-1)?.to;
       if (last === undefined) continue;
-      held.push(...own.map((one) => ({ from: base + one.from - 1n, to: base + one.to })));
       const { records } = await cluster.records.read(address, { logletId, from: last, to: last });
       newest = Math.max(newest, records[0]?.createdAt ?? Infinity);
     }
   }
-  let reached = from;
-  for (const span of held.sort((a, b) => ascending(a.from, b.from))) {
-    if (span.from > reached) return { newest, hasHole: true };
-    reached = largest(reached, span.to);
-  }
-  return { newest, hasHole: false };
+  return newest;
 }

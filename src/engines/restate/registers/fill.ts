@@ -6,6 +6,7 @@ import {
   chainsVersion,
   isProvisioned,
   liveNodes,
+  type PlannedNode,
   type SetRebuild,
 } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
@@ -179,7 +180,7 @@ export async function writeSaved(
   select: (saved: RegisterSet) => RegisterSet,
 ): Promise<void> {
   const saved = select(await keep.load(keptAs));
-  const values = isProvisioned(plan) ? await withCurrentAddresses(cluster, plan, saved) : saved;
+  const values = isProvisioned(plan) ? await withCurrentAddresses(cluster, plan.nodes, saved) : saved;
   await replaceEpochsOfNodes(cluster, { plan, values, clock });
   await fillStore(cluster.registers, { plan, values, clock });
 }
@@ -190,15 +191,17 @@ export async function writeSaved(
  * would then lose its majority permanently. The addresses are read now and not at planning time, because a
  * pod that the rebuild has restarted may have moved again.
  */
-async function withCurrentAddresses(
+export async function withCurrentAddresses(
   cluster: Pick<RestateCluster, 'observe'>,
-  plan: Pick<SetRebuild, 'nodes'>,
+  nodes: readonly Pick<PlannedNode, 'id' | 'name' | 'address'>[],
   values: RegisterSet,
 ): Promise<RegisterSet> {
   const register = values.get(NODES);
   const observed = await cluster.observe();
   const changes = (decodedOrUndefined(register, decodeNodes)?.nodes ?? []).flatMap((node) => {
-    const planned = plan.nodes.filter(({ id }) => id === toServerId(node.id));
+    const planned = nodes.filter(({ id, name }) =>
+      id === undefined ? name === node.name : id === toServerId(node.id),
+    );
     const [address] = planned.flatMap((one) => newAddress(node, identAt(observed, one.address)) ?? []);
     return address === undefined ? [] : [[node.id, { address }] as const];
   });

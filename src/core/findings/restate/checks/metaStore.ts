@@ -5,7 +5,7 @@ import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
 import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts';
 import { inflect, listed, listOf, plural } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
-import type { AssessedServer } from '../../assessment.ts';
+import { type AssessedServer, remembersRegisters } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
 import type { RestateState } from '../clusterState.ts';
@@ -16,7 +16,7 @@ const REBUILD = nextCommand('rebuild-metastore');
 const metaStoreLost: Check<RestateState> = (state) => {
   const { metaStore, logServers } = state;
   if (metaStore.health !== 'lost' || isStoreHidden(state)) return [];
-  const remembering = logServers.filter(({ node }) => Object.keys(node?.remembers ?? {}).length > 0);
+  const remembering = logServers.filter(remembersRegisters);
   if (isStoreCutOffByMove(state))
     return {
       code: 'METASTORE_LOST',
@@ -60,7 +60,8 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
 export function reportUnfinishedRebuild(): Finding {
   const message =
     'A rebuild has not yet written the chains and the partitions, so the cluster takes no calls. ' +
-    'No record is lost. If the rebuild has stopped, run it again.';
+    'No record is lost. If the rebuild has stopped, run it again. ' +
+    'An interrupted `empty-nodes` leaves the same state, and can be resumed or repeated.';
   return { code: 'METASTORE_STALE', message, next: REBUILD };
 }
 

@@ -18,6 +18,7 @@ import { findProducers } from '../../../../engines/restate/load/producers.ts';
 import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { readSavedSettings } from '../../../../engines/restate/load/settings.ts';
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
+import { describeUnread } from '../../../../engines/restate/load/unread.ts';
 import { listUsedAddresses } from '../../../../engines/restate/load/usedAddresses.ts';
 import { listOwnLineage } from '../../../../engines/restate/moments/lineage.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
@@ -87,6 +88,11 @@ export async function restoreFromRepository(
       copy,
       life,
       competitors: copy ? [] : await findCompetitors(connection),
+      unread: await describeUnread(
+        connection,
+        String(current.fingerprint ?? cluster.id),
+        selection.source.base.at,
+      ),
       subscriptions,
       ingestion,
       areProducersStopped: options.flag('producersStopped'),

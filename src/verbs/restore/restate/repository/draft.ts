@@ -76,6 +76,8 @@ export const restoreClusterPlanSchema = z.strictObject({
   replaces: z.string().exactOptional(),
   /** The clusters whose work is left out, although one of them may be production. */
   competitors: z.array(z.string()).exactOptional(),
+  /** Full sentences about data that `empty-nodes` has set aside without archiving it. */
+  unread: z.array(z.string()).exactOptional(),
   /** The deployments and rules that were in force at the cut. */
   services: servicesSchema.exactOptional(),
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
@@ -155,6 +157,7 @@ interface Request {
   /** The signs of life of the old clusters. A copy does not look for them. */
   readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
   readonly competitors?: readonly Competitor[];
+  readonly unread?: readonly string[];
 }
 
 export const ACCEPT_UNPROVEN = encodeConsent({ kind: 'accept-unproven', subject: 'cluster' });
@@ -187,7 +190,7 @@ export function draftRestoreCluster(
   // A successor that the operator lets run on is not replaced.
   const replacesSuccessor =
     current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
-  const { subscriptions = [], replayedEdits = [], competitors = [] } = request;
+  const { subscriptions = [], replayedEdits = [], competitors = [], unread = [] } = request;
   const { producers } = request.ingestion ?? NO_PRODUCERS;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const doubts = [
@@ -227,6 +230,7 @@ export function draftRestoreCluster(
     ...(request.requestDigest !== undefined && { requestDigest: request.requestDigest }),
     ...(replacesSuccessor && { replaces: current }),
     ...(competitors.length > 0 && { competitors: competitors.map(({ fingerprint }) => fingerprint) }),
+    ...(unread.length > 0 && { unread }),
     verdict: isProven ? 'proven' : 'unproven',
     ...(target.destination !== undefined && { destination: target.destination }),
     restate: { versions: requirements.versions, features: requirements.features },
@@ -246,6 +250,7 @@ export function draftRestoreCluster(
       ...obstacles,
       ...doubts.map(({ problem }) => problem),
       ...warnings,
+      ...unread,
       copy === undefined &&
         sourceName !== request.cluster.name &&
         `The new cluster is not named ${sourceName}, so it does not replace that cluster. ` +

@@ -23,9 +23,10 @@ import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts'
 export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
 export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
-  recap: ({ verdict, at }) => [
+  recap: ({ verdict, at, unread = [] }) => [
     `Verdict: ${verdict.toUpperCase()}.`,
     `Loss: the restored cluster lacks work that was done after ${momentText(at)}.`,
+    ...unread,
   ],
   steps: restoreSteps,
   text: restoreClusterText,
@@ -97,7 +98,7 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
       results: restored,
       text: restoredClusterText(plan, restored, connection.config.file),
       next: copy ? COPY_ADVICE : isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : next,
-      exit: isWhole && plan.producers === undefined ? EXIT.done : EXIT.attention,
+      exit: isWhole && plan.producers === undefined && plan.unread === undefined ? EXIT.done : EXIT.attention,
     };
   },
 };

@@ -43,6 +43,7 @@ export function restoreClusterText(
   return listOf(
     titleOf(plan, `restore ${plan.copy ? 'a copy ' : ''}from the repository to ${moment}`),
     `Verdict: ${describeVerdict(plan)}`,
+    plan.unread !== undefined && 'INCOMPLETE: the old nodes may hold later work, which was not archived.',
     nearestProven !== undefined &&
       `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
         `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
@@ -99,7 +100,7 @@ export function restoredClusterText(
   const { partitions, replication, application } = restored;
   const silent = partitions.filter(({ writable }) => !writable);
   return listOf(
-    `${silent.length === 0 ? 'OK' : 'WARN'}: the ${plan.copy ? 'copy' : 'cluster'} is restored to ` +
+    `${silent.length === 0 && plan.unread === undefined ? 'OK' : 'WARN'}: the ${plan.copy ? 'copy' : 'cluster'} is restored to ` +
       `${formatTime(plan.at)}, with replication ${formatReplication(replication)}.`,
     `${partitions.length - silent.length} of ${plural(partitions.length, 'partition')} ` +
       `${silent.some(({ isUnknown }) => isUnknown) ? 'were seen to ' : ''}answer calls.`,
@@ -112,6 +113,7 @@ export function restoredClusterText(
       plan.destination !== undefined &&
       `Check that every node can read its snapshots from ${plan.destination}.`,
     plan.problems.find((problem) => problem.startsWith(HAS_LATER_WORK)),
+    ...(plan.unread ?? []).map((problem) => `WARN: ${problem}`),
     ...describeApplication(application),
     ...describeFailing(restored.failingInvocations),
     ...describeReplayedEdits(plan.replayedEdits ?? [], plan.at).map((problem) => `WARN: ${problem}`),
