@@ -68,6 +68,7 @@ export const VARIATIONS: Readonly<Record<string, readonly string[]>> = {
   'a Restate restore': [
     'slow/engines/restate/fromRepository.test.ts',
     'slow/engines/restate/moments.test.ts',
+    'slow/engines/restate/rebootedSurvivor.test.ts',
     'slow/engines/restate/worstDay.test.ts',
   ],
   'the remedies of native findings': [

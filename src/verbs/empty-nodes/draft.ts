@@ -245,7 +245,7 @@ function listRisks(
           ? 'The later records are archived first, but the restore uses only those that it can prove consistent.'
           : `The restored cluster ${stuck?.lostMajority ? 'may' : 'will'} not have that work.`),
     reasons.length > 0 &&
-      `${reasons.join(' ')} The restored cluster will LOSE that work, even if it was acknowledged.`,
+      `${reasons.join(' ')} The restored cluster will LOSE their work, which may have been acknowledged.`,
     used.length > 0 &&
       `${listed(used)} may hold the ONLY COPY of calls that another cluster has accepted. ` +
         'The restored cluster will not have those calls.',

@@ -85,7 +85,7 @@ function listUnexamined(state: EmptyingState): NodeContents[] {
   const isDiscarded = state.isStandby || state.isReplaced || state.isCopy || remains.isMarkedLost;
   if (isDiscarded || (stuck !== undefined && stuck.lostMajority === undefined)) return [];
   const survivors = stuck?.lostMajority?.records?.survivors;
-  const examined = [...(survivors?.reachable.values() ?? [])];
+  const examined = survivors === undefined ? [] : [...survivors.reachable.values(), ...survivors.blank];
   const known = (survivors?.nodes ?? backedUp.registers?.nodes)?.nodes ?? [];
   return remains.nodes.filter(({ name, address, holds, isLogServer }) => {
     if (holds !== 'this cluster' || examined.some((one) => sameAddress(one, address))) return false;

@@ -3,6 +3,7 @@ import { encodeConsent, listSubjects } from '../../core/consent.ts';
 import { attempt, DrError, isFailure, isPortError, PortError, reasonOf } from '../../core/errors.ts';
 import { listJoined } from '../../core/restate/evidence.ts';
 import { holdsData } from '../../core/restate/nodes/remains.ts';
+import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
 import {
   describeObstacles,
   describeUnarchived,
@@ -232,7 +233,9 @@ function unarchived({ keptBy }: EmptyNodesPlan, problem: string, logIds: readonl
 async function assertStillMissing(input: Emptying): Promise<void> {
   const { plan } = input;
   const returned = (await observeContents(input))
-    .filter((node) => holdsData(node) && plan.nodes.every(({ name }) => name !== node.name))
+    .filter(
+      (node) => holdsData(node) && plan.nodes.every(({ address }) => !sameAddress(address, node.address)),
+    )
     .map(({ name }) => name);
   if (returned.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {

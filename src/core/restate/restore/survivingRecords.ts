@@ -23,6 +23,8 @@ export interface Survivors {
   readonly reachable: ReadonlyMap<number, string>;
   /** The addresses of the survivors that have not joined, and so serve no records. */
   readonly waiting: readonly string[];
+  /** The addresses of the log-servers that answer, and hold no loglet. */
+  readonly blank: readonly string[];
   /**
    * - `current`: the metadata store has these chains, so no later ones exist.
    * - `remembered`: the survivors have run with these chains until now.
@@ -54,8 +56,16 @@ export function findSurvivors(evidence: SetEvidence): Survivors | undefined {
     logs: new Map([...stating.chains.logs].map(([logId, segments]) => [logId, withoutHold(segments)])),
     reachable: new Map(survivors.map(({ id, address }) => [id, address])),
     waiting,
+    blank: [...stored].filter(([, copies]) => !copies.some(showsExistence)).map(([address]) => address),
     knowledge: stating.source === 'store' ? 'current' : isRemembered ? 'remembered' : 'restarted',
   };
+}
+
+/** If the last loglet of a log has no survivor, that log may hold back the cut of all others. */
+export function coversEveryLog({ logs, reachable }: Survivors): boolean {
+  return [...logs.values()].every(
+    (segments) => segments.findLast(isReplicated)?.nodeset.some((id) => reachable.has(id)) !== false,
+  );
 }
 
 const OBSTACLES = {

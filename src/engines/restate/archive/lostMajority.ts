@@ -6,7 +6,9 @@ import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import {
+  coversEveryLog,
   findSurvivors,
+  hasLogs,
   type Survivors,
   withObstacle,
 } from '../../../core/restate/restore/survivingRecords.ts';
@@ -49,8 +51,9 @@ export async function observeLostMajority(
   if (!isRestorable) return { missing, records };
   const isComplete = records.logs.every(({ obstacle }) => obstacle === undefined);
   const advised = { missing, records, archivedUntil: range.until };
-  // The records of a waiting node cannot be dated, but a restore gives up none of them if all can be archived.
-  if (survivors.waiting.length > 0) return isComplete ? advised : { missing, records };
+  // The records of a waiting node cannot be dated, so the restore must be able to use all of them.
+  if (survivors.waiting.length > 0)
+    return isComplete && coversEveryLog(survivors) ? advised : { missing, records };
   const times = await TaskPool.each(rebuilt.logs, LOGS_AT_A_TIME, (log) =>
     ignorePortError(() => findNewestTime(cluster, evidence, log, archivedTo.get(log.logId) ?? 1n)),
   );
@@ -64,11 +67,12 @@ export async function observeLostMajority(
  */
 async function canCreateStore(
   { registers }: RestateCluster,
-  { observed }: SetEvidence,
-  { knowledge, reachable }: Survivors,
+  { observed, sets }: SetEvidence,
+  { reachable }: Survivors,
 ): Promise<boolean> {
   const kind = detectStoreKind(registers);
-  if (knowledge === 'current' || kind === 'object-store') return false;
+  const isWorking = sets.some((set) => set.source === 'store' && hasLogs(set));
+  if (isWorking || kind === 'object-store') return false;
   if (kind === 'etcd') return !isPortError(await attempt(() => registers.get(NODES)));
   const addresses = [...reachable.values()];
   return observed.some(

@@ -6,7 +6,7 @@ import type { RestateContext } from '../context.ts';
 type Stores = Pick<RestateContext, 'backups' | 'partitionSnapshots'>;
 
 /**
- * Tells later restores, on any machine, that data was set aside unread. If the repository may only be read, the note
+ * Records for later restores, on any machine, that data was set aside unread. If the repository may only be read, the note
  * goes to the snapshot destination, which a restore must be able to write anyway.
  */
 export async function recordUnread(

@@ -31,7 +31,7 @@ export async function writeUnread(repository: Repository, unread: UnreadData): P
   await createObject(repository, key, encodeDocument(document));
 }
 
-/** Of a damaged document, only the run is known. It still shows that data was set aside unread. */
+/** A damaged document yields only its run, because it still shows that data was set aside unread. */
 export async function listUnread(
   repository: Repository,
   fingerprint: string,

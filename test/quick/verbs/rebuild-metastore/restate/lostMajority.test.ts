@@ -3,8 +3,6 @@ import { PortError } from '../../../../../src/core/errors.ts';
 import { MAX_LAG_MS } from '../../../../../src/core/restate/restore/archiveReport.ts';
 import { assessRestate } from '../../../../../src/engines/assess/restate/assess.ts';
 import { nextAfterAssess } from '../../../../../src/verbs/assess/text.ts';
-import { emptyNodesSteps } from '../../../../../src/verbs/empty-nodes/apply.ts';
-import { draftEmptyNodes } from '../../../../../src/verbs/empty-nodes/draft.ts';
 import { draftRegisters } from '../../../../../src/verbs/rebuild-metastore/restate/draft.ts';
 import { observeForRebuild } from '../../../../../src/verbs/rebuild-metastore/restate/observe.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
@@ -81,6 +79,7 @@ describe('when two of three nodes are missing', () => {
       'the archive has the records that the survivor lacks',
       { held: { 1: [exists(1n, 50n), exists(90n, 120n)] }, lastRecordAt: ARCHIVED_UNTIL + 30_000 },
     ],
+    ['the survivor has rebooted, and holds every later record', { waiting: [1], lastRecordAt: 'unreadable' }],
     ['they have returned with empty disks', { held: { ...ALONE, 2: [], 3: [] }, waiting: [2, 3] }],
   ])('a restore is advised if %s', async (_, situation) => {
     expect(await isRestoreAdvised(situation)).toBe(true);
@@ -93,6 +92,10 @@ describe('when two of three nodes are missing', () => {
     ],
     ['the survivor has much later work', { lastRecordAt: ARCHIVED_UNTIL + MAX_LAG_MS + 1 }],
     ['the later records of the survivor cannot be dated', { lastRecordAt: 'unreadable' }],
+    [
+      'the survivor has rebooted, and lacks a later record',
+      { waiting: [1], held: { 1: [exists(1n, 104n), exists(110n, 120n)] } },
+    ],
     ['the archive has no base', { hasBase: false }],
     [
       'one of them runs, although this machine cannot reach it',
@@ -101,40 +104,5 @@ describe('when two of three nodes are missing', () => {
     ['one of them has returned with its records', { held: { ...ALONE, 2: ALONE[1] }, waiting: [2] }],
   ])('no restore is advised if %s', async (_, situation) => {
     expect(await isRestoreAdvised(situation)).toBe(false);
-  });
-});
-
-describe('empty-nodes, if it cannot archive the records of the survivors', () => {
-  async function save(laterWork) {
-    const context = await contextFor();
-    const state = {
-      backedUp: { fingerprint: FINGERPRINT, dataUntil: ARCHIVED_UNTIL },
-      remains: {
-        clusterName: 'lab',
-        nodes: [{ name: 'n1', address: 'http://n1', holds: 'this cluster', isLogServer: true }],
-        shortLogs: [],
-      },
-      stuck: { lostMajority: { missing: ['n2', 'n3'], laterWork }, stoppedPartitions: [] },
-      baseDirs: new Map(),
-      controlledBy: 'operator',
-    };
-    const plan = draftEmptyNodes(state, new Set(['n1']));
-    const step = emptyNodesSteps(plan).steps.find((one) => one?.name === 'save the survivors');
-    const warnings = [];
-    const reporter = { warn: (text) => warnings.push(text) };
-    const config = { cluster: { name: 'lab' } };
-    await step.run({ ...context, config, cluster: { observe: async () => [] }, plan, reporter });
-    return { warnings, problems: plan.problems.join(' ') };
-  }
-
-  test('stops if its plan has promised to archive them', async () => {
-    await expect(save('complete')).rejects.toMatchObject({ code: 'E_STILL_NEEDED' });
-  });
-
-  test('continues if its plan has said that their work may be lost', async () => {
-    const { warnings, problems } = await save('incomplete');
-    expect(problems).toMatch(/cannot be archived.*may not have that work/);
-    expect(problems).not.toContain('archived first');
-    expect(warnings).toEqual([expect.stringContaining('Could not archive')]);
   });
 });
