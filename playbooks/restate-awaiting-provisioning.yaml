@@ -65,7 +65,7 @@ steps:
     id: rebuild
     phase: recovery
     title: Rebuild the metadata store from the backup and the log-servers
-    when: { finding: METASTORE_LOST, backup: some, answer: { provision: recover } }
+    when: { finding: METASTORE_LOST, backup: some, answer: { provision: recover }, not: { finding: LOGLET_UNSEALABLE } }
     why: >-
       The newest backup supplies the nodes, partitions, services and features. The log-servers supply every segment added
       since then. The store is provisioned with the original nodes configuration, so the cluster keeps its identity.
@@ -90,6 +90,20 @@ steps:
       Stop all nodes and move the new replicated-metadata-server directories away. The nodes then wait for provisioning as
       before.
   - do: run
+    id: store
+    phase: recovery
+    title: Give the surviving nodes a metadata store
+    when: { finding: METASTORE_LOST, backup: some, answer: { provision: recover } }
+    why: >-
+      The logs cannot continue without the missing nodes. A survivor reports the state of its partitions only after it has
+      joined, so the store comes first. The logs accept no records until the missing nodes return or are given up.
+    command: rebuild-metastore --from-loglets
+    needs: { finding: METASTORE_LOST, backup: some, not: { finding: WRONG_CLUSTER } }
+    consents: *consents
+    verify: { not: { finding: METASTORE_LOST } }
+    ifItFails: *fails
+    undo: *undo
+  - do: run
     id: rebuild-blind
     phase: recovery
     title: Rebuild the metadata store from the log-servers alone
@@ -104,6 +118,25 @@ steps:
     verify: { not: { finding: METASTORE_LOST }, writable: true }
     ifItFails: *fails
     undo: *undo
+  - do: run
+    id: survivors
+    phase: recovery
+    title: Continue all logs without the missing nodes
+    when: { finding: LOGLET_UNSEALABLE, answer: { provision: recover } }
+    why: Give the missing nodes up only if their disks are permanently lost. The step is complete when every partition answers a call.
+    command: rebuild-metastore --without-silent
+    needs: { finding: LOGLET_UNSEALABLE, not: { finding: WRONG_CLUSTER } }
+    consents:
+      lost: >-
+        You confirm that the node will never return with its directory. It is removed from every log, and records that only
+        it held are given up. This cannot be undone.
+      accept-loss: >-
+        Records that only the lost nodes held are given up, even if they were acknowledged, together with all later records
+        in the same log. The plan shows the first lost record.
+      accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
+    verify: { not: { finding: LOGLET_UNSEALABLE }, writable: true }
+    ifItFails: No record was deleted. Resume the playbook to continue from where it stopped.
+    undo: This cannot be undone. A node that was declared lost stays out of the logs.
   - do: manual
     id: deployments
     phase: recovery
