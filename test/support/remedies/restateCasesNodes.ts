@@ -74,6 +74,9 @@ export const LOST_ZONE: RestateCase = {
       /^Next: start n2 and n3 with their data.*If that is impossible.*playbook restate-most-nodes-lost/,
       async (lab) => {
         const answers = { logs: 'gone', way: 'restore', 'empty.set-aside.n1': 'set-aside n1', nodes: 'now' };
+        // The survivor may have missed one of the last records. The check of the bank limits the loss.
+        for (const logId of lab.sandbox.logIds)
+          answers[`empty.accept-loss.${logId}`] = `accept-loss ${logId}`;
         const playbook = 'restate-most-nodes-lost';
         await writeFile(lab.file('answers.yaml'), JSON.stringify({ schemaVersion: 1, playbook, answers }));
         const { stderr } = await lab.must(
@@ -88,6 +91,34 @@ export const LOST_ZONE: RestateCase = {
   ],
 };
 
+/**
+ * Makes payments that the archive lacks, and of which n1 holds every record. Restate sometimes skips the slowest
+ * node, so this may take several attempts. Returns a time up to which the records prove every payment.
+ */
+async function payBeyondArchive(lab: RestateLab): Promise<number> {
+  const { cluster } = lab.sandbox;
+  const address = lab.sandbox.address('n1');
+  await lab.follow();
+  const logletIds = [...(await lab.sandbox.chains()).logs.values()].map((chain) => chain.at(-1).logletId);
+  const before = await cluster.copies(address, logletIds);
+  await lab.awaitRestorable();
+  await lab.killFollower();
+  await lab.pay();
+  const at = Date.now();
+  await lab.pay();
+  for (const [index, { logletId, localTail }] of (await cluster.copies(address, logletIds)).entries()) {
+    const from = before[index].localTail;
+    if (from === localTail) continue;
+    const ranges = await cluster.digest(address, { logletId, from, to: localTail - 1n });
+    const held = ranges.reduce(
+      (sum, one) => (one.state === 'exists' ? sum + one.to - one.from + 1n : sum),
+      0n,
+    );
+    if (held < localTail - from) return await payBeyondArchive(lab);
+  }
+  return at;
+}
+
 export const REBOOTED_SURVIVOR: RestateCase = {
   accident: 'two of three nodes are destroyed after the follower has died, and the third one reboots',
   codes: ['RESTORE_ADVISED', 'METASTORE_LOST'],
@@ -95,13 +126,7 @@ export const REBOOTED_SURVIVOR: RestateCase = {
   programs: ['s3'],
   cause: async (lab) => {
     await lab.sandbox.settled();
-    await lab.follow();
-    await lab.awaitRestorable();
-    await lab.killFollower();
-    await lab.pay();
-    // The records that prove the cut behind a payment follow it, so only the next payments may be lost.
-    const at = Date.now();
-    await lab.pay();
+    const at = await payBeyondArchive(lab);
     await lab.must('sandbox kill n1 n2 n3');
     await lab.must('sandbox wipe n2 n3');
     await lab.must('sandbox start n1');
