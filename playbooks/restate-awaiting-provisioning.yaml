@@ -65,7 +65,11 @@ steps:
     id: rebuild
     phase: recovery
     title: Rebuild the metadata store from the backup and the log-servers
-    when: { finding: METASTORE_LOST, backup: some, answer: { provision: recover }, not: { finding: LOGLET_UNSEALABLE } }
+    when:
+      finding: METASTORE_LOST
+      backup: some
+      answer: { provision: recover }
+      not: { finding: LOGLET_UNSEALABLE }
     why: >-
       The newest backup supplies the nodes, partitions, services and features. The log-servers supply every segment added
       since then. The store is provisioned with the original nodes configuration, so the cluster keeps its identity.

@@ -72,7 +72,7 @@ steps:
         have the last moments of work that only this node holds.
       accept-loss: >-
         The plan lists records that cannot be archived. The restored cluster will not have their work, even if it was
-        acknowledged. A rebuild can keep more of it.
+        acknowledged. Only the missing nodes may have all of it.
     exits: [0, 3]
     ifItFails: Nothing was deleted. Do what the output says, and run the guide again.
     undo: >-

@@ -58,7 +58,7 @@ export const emptyNodesPlanSchema = z.strictObject({
   temporaryStore: temporaryStoreSchema.exactOptional(),
   /** Full sentences about the records that are set aside without being archived. */
   unarchived: z.array(z.string()).exactOptional(),
-  /** Present if records may be lost: the recovery that keeps them instead. */
+  /** Present if records may be lost: the alternative to giving them up. */
   keptBy: keptBySchema.exactOptional(),
   /** Present if the nodes are a copy of the configured cluster. */
   isCopy: z.literal(true).exactOptional(),

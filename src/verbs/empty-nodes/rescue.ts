@@ -3,7 +3,13 @@ import type { Frozen } from '../../core/codec/common.ts';
 import { inlineCommand } from '../../core/commandLine.ts';
 import { holdsData, type NodeContents } from '../../core/restate/nodes/remains.ts';
 import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
-import { canArchive, describeObstacles } from '../../core/restate/restore/survivingRecords.ts';
+import {
+  canArchive,
+  describeObstacles,
+  mayRebuildKeepMore,
+  type SurvivingLog,
+  type Survivors,
+} from '../../core/restate/restore/survivingRecords.ts';
 import { listed, listOf } from '../../core/text.ts';
 import type { EmptyingState } from './observe.ts';
 
@@ -18,19 +24,18 @@ export const temporaryStoreSchema = z.strictObject({
 export type TemporaryStore = Frozen<z.infer<typeof temporaryStoreSchema>>;
 
 /**
- * The recovery that keeps records which cannot be archived: starting their `nodes`, a `rebuild` on the survivors, or
+ * The alternative to giving records up: starting the `nodes` that have the old data, a `rebuild` on the survivors, or
  * such a rebuild after the metadata `store` has been brought back.
  */
 export const keptBySchema = z.enum(['nodes', 'rebuild', 'store']);
 export type KeptBy = z.infer<typeof keptBySchema>;
 
 export function adviseKeeping(keptBy: KeptBy | undefined): string {
+  const starting = `start the nodes that have the old data, and run ${inlineCommand('assess')}.`;
+  if (keptBy === 'nodes') return starting;
+  const store = keptBy === 'store' ? `${inlineCommand('rebuild-metastore')}, and then ` : '';
   const rebuild = inlineCommand('rebuild-metastore', '--without-silent');
-  if (keptBy === 'nodes')
-    return `start the nodes that have the old data, and run ${inlineCommand('assess')}.`;
-  if (keptBy === 'store')
-    return `bring the metadata store back with ${inlineCommand('rebuild-metastore')}, and then run ${rebuild}.`;
-  return `rebuild the cluster on the surviving nodes with ${rebuild}.`;
+  return `${starting} If that is impossible, a rebuild may keep more work: run ${store}${rebuild}.`;
 }
 
 /** What becomes of the records that the nodes hold beyond the archive. */
@@ -61,8 +66,14 @@ export function planRescue(state: EmptyingState): Rescue {
       ...describeObstacles(logs),
       unexamined.length > 0 && `The records on ${listed(unexamined)} cannot be examined.`,
     ),
-    keptBy: unexamined.length > 0 ? 'nodes' : survivors?.knowledge === 'restarted' ? 'store' : 'rebuild',
+    keptBy: unexamined.length > 0 || survivors === undefined ? 'nodes' : chooseAlternative(survivors, logs),
   };
+}
+
+function chooseAlternative(survivors: Survivors, logs: readonly SurvivingLog[]): KeptBy {
+  const losesRecords = logs.some(({ obstacle }) => obstacle !== undefined);
+  if (losesRecords && !mayRebuildKeepMore(survivors, logs)) return 'nodes';
+  return survivors.knowledge === 'restarted' ? 'store' : 'rebuild';
 }
 
 function planTemporaryStore(state: EmptyingState): TemporaryStore {

@@ -223,7 +223,7 @@ function unarchived({ keptBy }: EmptyNodesPlan, problem: string, logIds: readonl
     message: `${problem} A restore would lose their work, so no node was emptied.`,
     hint: listOf(
       'Remove the cause, for example with credentials that can write to the repository, and run the command again.',
-      `To keep that work without the archive, ${adviseKeeping(keptBy)}`,
+      `Otherwise ${adviseKeeping(keptBy)}`,
       flags.length > 0 && `To give it up, add ${flags.join(' ')}.`,
     ).join(' '),
   });

@@ -151,6 +151,20 @@ function findFirstHole(held: readonly Span[], from: bigint): bigint {
   return reached;
 }
 
+/**
+ * Whether a rebuild may keep records that cannot be archived. It too ends a log at a hole, and at the last known
+ * acknowledgement. Only the partition state of a running survivor can carry it further.
+ */
+export function mayRebuildKeepMore(
+  { waiting, reachable }: Survivors,
+  logs: readonly SurvivingLog[],
+): boolean {
+  const haveAllRestarted = waiting.length === reachable.size;
+  const stopsRebuild = ({ obstacle }: SurvivingLog): boolean =>
+    haveAllRestarted && (obstacle === 'hole' || obstacle === 'sealed');
+  return logs.some((log) => log.obstacle !== undefined && !stopsRebuild(log));
+}
+
 export function canArchive({ from, to }: SurvivingLog): boolean {
   return to > from;
 }

@@ -9,6 +9,7 @@ import {
   coversEveryLog,
   findSurvivors,
   hasLogs,
+  mayRebuildKeepMore,
   type Survivors,
   withObstacle,
 } from '../../../core/restate/restore/survivingRecords.ts';
@@ -51,9 +52,11 @@ export async function observeLostMajority(
   if (!isRestorable) return { missing, records };
   const isComplete = records.logs.every(({ obstacle }) => obstacle === undefined);
   const advised = { missing, records, archivedUntil: range.until };
-  // The records of a waiting node cannot be dated, so the restore must be able to use all of them.
-  if (survivors.waiting.length > 0)
-    return isComplete && coversEveryLog(survivors) ? advised : { missing, records };
+  // The records of a waiting node cannot be dated, so only their positions can decide.
+  if (survivors.waiting.length > 0) {
+    const keepsAsMuch = coversEveryLog(survivors) && !mayRebuildKeepMore(survivors, records.logs);
+    return keepsAsMuch ? advised : { missing, records };
+  }
   const times = await TaskPool.each(rebuilt.logs, LOGS_AT_A_TIME, (log) =>
     ignorePortError(() => findNewestTime(cluster, evidence, log, archivedTo.get(log.logId) ?? 1n)),
   );

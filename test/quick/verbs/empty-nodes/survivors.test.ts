@@ -128,13 +128,24 @@ describe('the plan for a survivor that has rebooted', () => {
       { store: 'serves', registers: registersOfThree() },
       /cannot be given a temporary one/,
     ],
-  ])('needs a consent to the loss, and advises another recovery, if %s', async (_, situation, reason) => {
-    const context = await contextFor(situation);
-    const refused = await planFor(context);
-    expect(refused).toMatchObject({ decision: 'refuse', needs: ['--set-aside n1', '--accept-loss 0'] });
-    expect(refused.problems.join(' ')).toMatch(reason);
-    expect(emptyNodesKind.wayWithoutLoss(refused)).toContain('rebuild-metastore');
-    expect(listSteps(await planFor(context, { acceptLoss: ['0'] }))).toContain('note the unread data');
+  ])(
+    'needs a consent to the loss, and advises to start the other nodes, if %s',
+    async (_, situation, reason) => {
+      const context = await contextFor(situation);
+      const refused = await planFor(context);
+      expect(refused).toMatchObject({ decision: 'refuse', needs: ['--set-aside n1', '--accept-loss 0'] });
+      expect(refused.problems.join(' ')).toMatch(reason);
+      expect(emptyNodesKind.wayWithoutLoss(refused)).toMatch(/^start the nodes/);
+      expect(listSteps(await planFor(context, { acceptLoss: ['0'] }))).toContain('note the unread data');
+    },
+  );
+
+  test.each([
+    [false, 'it would stop at the same hole', { held: WITH_HOLE }],
+    [true, 'the records cannot be read', { kind: 'etcd' }],
+  ])('names a rebuild (%s) if %s', async (isNamed, _, situation) => {
+    const advice = emptyNodesKind.wayWithoutLoss(await planFor(await contextFor(situation)));
+    expect(advice.includes('rebuild-metastore')).toBe(isNamed);
   });
 
   test('needs a consent for a stopped node with data, and advises to start it', async () => {

@@ -80,6 +80,10 @@ describe('when two of three nodes are missing', () => {
       { held: { 1: [exists(1n, 50n), exists(90n, 120n)] }, lastRecordAt: ARCHIVED_UNTIL + 30_000 },
     ],
     ['the survivor has rebooted, and holds every later record', { waiting: [1], lastRecordAt: 'unreadable' }],
+    [
+      'the survivor has rebooted, and a rebuild would stop at its hole too',
+      { waiting: [1], held: { 1: [exists(1n, 104n), exists(110n, 120n)] } },
+    ],
     ['they have returned with empty disks', { held: { ...ALONE, 2: [], 3: [] }, waiting: [2, 3] }],
   ])('a restore is advised if %s', async (_, situation) => {
     expect(await isRestoreAdvised(situation)).toBe(true);
@@ -92,10 +96,6 @@ describe('when two of three nodes are missing', () => {
     ],
     ['the survivor has much later work', { lastRecordAt: ARCHIVED_UNTIL + MAX_LAG_MS + 1 }],
     ['the later records of the survivor cannot be dated', { lastRecordAt: 'unreadable' }],
-    [
-      'the survivor has rebooted, and lacks a later record',
-      { waiting: [1], held: { 1: [exists(1n, 104n), exists(110n, 120n)] } },
-    ],
     ['the archive has no base', { hasBase: false }],
     [
       'one of them runs, although this machine cannot reach it',
