@@ -213,6 +213,8 @@ function findNodeObstacle(
 }
 
 function describeStuck({ lostMajority, stoppedPartitions, restoreTo }: StuckCluster): string {
+  if (lostMajority?.missing.length === 0)
+    return 'A rebuild has stopped before it started the partitions. A restore replaces that rebuild.';
   if (lostMajority !== undefined)
     return (
       `The logs cannot continue without ${listed(lostMajority.missing)}. ` +

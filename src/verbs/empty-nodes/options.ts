@@ -7,7 +7,7 @@ export const emptyNodes = [
     description:
       'A restore from the repository needs empty nodes. This command stops the nodes, moves their data into a ' +
       'subdirectory, and starts them again. It deletes nothing. It is meant for nodes that have provisioned ' +
-      'themselves on new disks, for the survivors of a lost majority, and for a cluster with a stopped partition. ' +
+      'themselves on new disks, for the survivors of a lost majority, and for a cluster whose partition or rebuild has stopped. ' +
       'The survivors first add their newest records to the archive, even if they have been restarted. ' +
       'It refuses any other cluster that has its data. ' +
       'Without --apply, it only prints the plan, which says what each node holds.',

@@ -23,9 +23,11 @@ function adviseRestore({ restoreTo, missing, isCopy }: EmptyNodesPlan): Advice {
   if (restoreTo !== undefined)
     return nextCommand('restore', '--to', formatTime(restoreTo), '--nearest-proven');
   if (missing === undefined) return RESTORE;
+  const restore = nextCommand('restore', '--to', 'latest', '--nearest-proven');
+  if (missing.length === 0) return restore;
   return (
     `start empty nodes in place of ${listed(missing)} if you can, so that the new cluster has as many copies as the old one. ` +
-    `Then run ${adviceText(nextCommand('restore', '--to', 'latest', '--nearest-proven'))}.`
+    `Then run ${adviceText(restore)}.`
   );
 }
 

@@ -1,14 +1,13 @@
 import { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
 import { inlineCommand } from '../../core/commandLine.ts';
+import type { LostMajority } from '../../core/restate/nodes/lostMajority.ts';
 import { holdsData, type NodeContents } from '../../core/restate/nodes/remains.ts';
 import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
 import {
   canArchive,
   describeObstacles,
   mayRebuildKeepMore,
-  type SurvivingLog,
-  type Survivors,
 } from '../../core/restate/restore/survivingRecords.ts';
 import { listed, listOf } from '../../core/text.ts';
 import type { EmptyingState } from './observe.ts';
@@ -24,13 +23,15 @@ export const temporaryStoreSchema = z.strictObject({
 export type TemporaryStore = Frozen<z.infer<typeof temporaryStoreSchema>>;
 
 /**
- * The alternative to giving records up: starting the `nodes` that have the old data, a `rebuild` on the survivors, or
- * such a rebuild after the metadata `store` has been brought back.
+ * The alternative to giving records up: starting the `nodes` that have the old data, a `rebuild` on the survivors,
+ * such a rebuild after the metadata `store` has been brought back, or finishing a `stopped rebuild`.
  */
-export const keptBySchema = z.enum(['nodes', 'rebuild', 'store']);
+export const keptBySchema = z.enum(['nodes', 'rebuild', 'store', 'stopped rebuild']);
 export type KeptBy = z.infer<typeof keptBySchema>;
 
 export function adviseKeeping(keptBy: KeptBy | undefined): string {
+  if (keptBy === 'stopped rebuild')
+    return `weigh this loss against the risk of finishing the rebuild, which ${inlineCommand('rebuild-metastore', '--from-loglets')} states.`;
   const starting = `start the nodes that have the old data, and run ${inlineCommand('assess')}.`;
   if (keptBy === 'nodes') return starting;
   const store = keptBy === 'store' ? `${inlineCommand('rebuild-metastore')}, and then ` : '';
@@ -66,11 +67,14 @@ export function planRescue(state: EmptyingState): Rescue {
       ...describeObstacles(logs),
       unexamined.length > 0 && `The records on ${listed(unexamined)} cannot be examined.`,
     ),
-    keptBy: unexamined.length > 0 || survivors === undefined ? 'nodes' : chooseAlternative(survivors, logs),
+    keptBy: unexamined.length > 0 ? 'nodes' : chooseAlternative(state.stuck?.lostMajority),
   };
 }
 
-function chooseAlternative(survivors: Survivors, logs: readonly SurvivingLog[]): KeptBy {
+function chooseAlternative(lostMajority: LostMajority | undefined): KeptBy {
+  if (lostMajority?.missing.length === 0) return 'stopped rebuild';
+  if (lostMajority?.records === undefined) return 'nodes';
+  const { survivors, logs } = lostMajority.records;
   const losesRecords = logs.some(({ obstacle }) => obstacle !== undefined);
   if (losesRecords && !mayRebuildKeepMore(survivors, logs)) return 'nodes';
   return survivors.knowledge === 'restarted' ? 'store' : 'rebuild';

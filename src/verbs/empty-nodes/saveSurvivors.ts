@@ -150,7 +150,8 @@ async function saveSurvivors(input: Emptying): Promise<string[]> {
   const { cluster, plan, reporter } = input;
   const context = openBackups(input);
   const unread = await archiveRecords(input, context);
-  if (plan.temporaryStore !== undefined || listJoined(await cluster.observe()).length === 0) return unread;
+  const hasPlaceholders = plan.temporaryStore !== undefined || plan.missing?.length === 0;
+  if (hasPlaceholders || listJoined(await cluster.observe()).length === 0) return unread;
   try {
     await saveSet(context, await takeSet(cluster, context.expected));
   } catch (error) {

@@ -6,7 +6,7 @@ import type { LostMajority } from '../../core/restate/nodes/lostMajority.ts';
 import { rebuildSet } from '../../core/restate/rebuild/rebuildSet.ts';
 import type { SetEvidence } from '../../core/restate/rebuild/setEvidence.ts';
 import { lacksDestination, NO_DESTINATION } from '../../core/restate/restore/target.ts';
-import { observeLostMajority } from '../../engines/restate/archive/lostMajority.ts';
+import { compareWithArchive, observeLostMajority } from '../../engines/restate/archive/lostMajority.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import type { RestateContext } from '../../engines/restate/context.ts';
 import { selectMoment } from '../../engines/restate/moments/select.ts';
@@ -16,6 +16,7 @@ import { findMomentBeforeRollback } from '../../engines/restate/observe/rollback
 
 /** A cluster that still has its data, but cannot continue with it. A restore may replace such a cluster. */
 export interface StuckCluster {
+  /** It lists no missing node if a rebuild has stopped before it started the partitions. */
   readonly lostMajority?: LostMajority;
   /** The partitions none of whose replicas works, although their nodes run. */
   readonly stoppedPartitions: readonly number[];
@@ -30,8 +31,10 @@ export async function observeStuck(
   connection: RestateConnection,
   fingerprint: bigint,
 ): Promise<StuckCluster | undefined> {
-  const { evidence } = await observeEvidence(connection, fingerprint);
-  const lostMajority = await observeLostMajority(connection, evidence);
+  const { evidence, handover } = await observeEvidence(connection, fingerprint);
+  const lostMajority =
+    (await observeLostMajority(connection, evidence)) ??
+    (handover && (await compareWithArchive(connection, evidence, rebuildSet(evidence), [])));
   if (lostMajority !== undefined)
     return { lostMajority, stoppedPartitions: [], ...(await checkRestore(connection, 'latest')) };
   const stoppedPartitions = await listStoppedPartitions(connection, evidence);

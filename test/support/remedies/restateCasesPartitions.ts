@@ -66,6 +66,7 @@ export const PARTITION_CASES: readonly RestateCase[] = [
   {
     accident: 'a rebuild has ended a segment after records that its seal had left out',
     codes: ['LSNS_SHIFTED'],
+    nodes: 3,
     programs: ['s3'],
     cause: async (lab) => {
       await shiftLsns(lab);

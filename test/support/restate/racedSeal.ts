@@ -1,10 +1,11 @@
 import type { RestateSandbox } from '../restate.ts';
 
-export const SURPLUS = 2n;
+/** Two records could be a call and the decision that runs it, which no leader writes in one batch. */
+export const SURPLUS = 1n;
 
 /**
  * Gives every log a new segment with payments, and leaves the log-servers as a seal does that overtakes an append:
- * the first records of the new segment are also stored beyond the end of the sealed one. Under load, about one seal
+ * the first record of the new segment is also stored beyond the end of the sealed one. Under load, about one seal
  * in ten does that by itself.
  */
 export async function raceSeals(sandbox: RestateSandbox): Promise<void> {

@@ -47,9 +47,10 @@ export function calculateBases(first: bigint | undefined, loglets: readonly Foun
   const bases = chooseBases(loglets, start, proven);
   const trimmed = countTrimmed(loglets);
   const isOpen = (bounds: Bounds | undefined): boolean => bounds === undefined || !isExact(bounds);
-  const open = loglets.map((_, index) => isOpen(proven?.[index]?.base));
-  const unplaced = open.slice(0, trimmed).includes(true) ? trimmed : 0;
-  if (!open.slice(trimmed).includes(true)) return { bases, unplaced };
+  const isBaseOpen = (index: number): boolean => isOpen(proven?.[index]?.base);
+  const unplaced = loglets.slice(0, trimmed).some((_, index) => isBaseOpen(index)) ? trimmed : 0;
+  const open = loglets.map((_, index) => index >= trimmed && isBaseOpen(index));
+  if (!open.includes(true)) return { bases, unplaced };
   const ends = loglets
     .slice(0, -1)
     .filter((_, index) => (open[index] || open[index + 1]) && isOpen(proven?.[index]?.length));

@@ -17,7 +17,7 @@ const CAUSES: Readonly<Record<UndecidedEnds['cause'], string>> = {
   'unknown start':
     'The cluster may have been restored, and its logs would then not begin at LSN 1. ' +
     'If the start is too low, Restate permanently rejects the state of the partition.',
-  'only the sum': 'A later record states its LSN, but that gives only the sum of their lengths.',
+  'only the sum': 'A later record states its LSN, but that does not fix the length of each loglet before it.',
   'no later call': 'Only the records of a call state an LSN, and the partition has run no new call since.',
   'no decisions': 'Its records state no LSNs. They do so only if the cluster uses vqueues and takes calls.',
 };

@@ -1,7 +1,7 @@
 import { largest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { type LostMajority, listMissingMajority } from '../../../core/restate/nodes/lostMajority.ts';
-import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
@@ -29,12 +29,21 @@ const FOLLOWER_DELAY_MS = 5_000;
 
 /** Finds out whether the logs need missing nodes, and whether the archive could replace them. Changes nothing. */
 export async function observeLostMajority(
-  { cluster, backups, clock }: RestateContext,
+  context: RestateContext,
   evidence: SetEvidence,
 ): Promise<LostMajority | undefined> {
   const rebuilt = rebuildSet(evidence);
   const missing = listMissingMajority(rebuilt, evidence);
-  if (missing.length === 0) return undefined;
+  return missing.length === 0 ? undefined : await compareWithArchive(context, evidence, rebuilt, missing);
+}
+
+/** Finds the records that the reachable nodes hold beyond the archive. */
+export async function compareWithArchive(
+  { cluster, backups, clock }: RestateContext,
+  evidence: SetEvidence,
+  rebuilt: RebuiltSet,
+  missing: readonly string[],
+): Promise<LostMajority> {
   if (backups === undefined || rebuilt.identity === undefined) return { missing };
   const archive = new RecordArchive(backups.repository, rebuilt.identity.fingerprint);
   const { value: report } = await orUnreadable(() => describeFollowedArchive(archive, clock.now()));

@@ -1,6 +1,8 @@
 import { cp, readdir, rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import { needs } from '../../../support/programs.ts';
 import { DataFollowerProcess } from '../../../support/restate/dataFollower.ts';
+import { upWithSnapshots } from '../../../support/restate/newNodes.ts';
 import { raceSeals } from '../../../support/restate/racedSeal.ts';
 import { eventually, expectContinued, RestateSandbox } from '../../../support/restate.ts';
 
@@ -122,4 +124,25 @@ test('after a stop at an undecided end, a newer backup proves the chains', async
   expectContinued(await sandbox.chains(), truth);
   await sandbox.check();
   expect(await sandbox.panics()).toEqual([]);
+});
+
+test.runIf(needs('s3'))('after a stop at an undecided end, the cluster can be restored instead', async () => {
+  const sandbox = await upWithSnapshots({ inBucket: false, metaStore: 'builtin', nodes: 3 });
+  onTestFinished(() => sandbox.down());
+  const { cli, names } = sandbox;
+  await sandbox.until(sandbox.startLoad(), 30);
+  await sandbox.applied();
+  await sandbox.settled();
+  await cli.must(0, 'backup', '--data');
+  await sandbox.restart();
+  await cli.must(0, 'sandbox', 'lose-metastore');
+  await cli.must(4, ...REBUILD);
+
+  const { needs: consents } = await cli.json(3, 'empty-nodes');
+  expect(consents).toEqual(expect.arrayContaining([`--set-aside ${names[0]}`, '--accept-loss 0']));
+  await cli.run(['empty-nodes', ...consents.flatMap((flag) => flag.split(' ')), '--apply', '--yes']);
+  const restored = await cli.run(['restore', '--to', 'latest', '--nearest-proven', '--apply', '--yes']);
+  expect(restored.stdout, restored.stderr).toContain('set aside UNREAD');
+  expect(restored.code).toBe(3);
+  await sandbox.check();
 });
