@@ -1,6 +1,12 @@
 import { largest } from '../compare.ts';
 import type { RegisterSet, RegisterValue } from '../registerSet.ts';
-import type { Chains, NodesConfiguration, PartitionEpoch, PartitionTable } from './values.ts';
+import {
+  type Chains,
+  type NodesConfiguration,
+  PARTITIONS,
+  type PartitionEpoch,
+  type PartitionTable,
+} from './values.ts';
 
 /** Registers that were found together, with their decoded values. */
 export interface FoundSet {
@@ -36,6 +42,19 @@ export function newestCopy(key: string, sets: readonly FoundSet[]): FoundRegiste
   return copies.sort(
     (a, b) => b.value.version - a.value.version || order.indexOf(a.set.source) - order.indexOf(b.set.source),
   )[0];
+}
+
+/** A cluster has no partitions only while a recovery keeps them from starting. */
+export function withholdsPartitions(table: PartitionTable | undefined): boolean {
+  return table?.partitions.length === 0;
+}
+
+/** Skips the placeholder of an unfinished recovery, which may have the version of the real table. */
+export function newestTable(sets: readonly FoundSet[]): FoundRegister | undefined {
+  return newestCopy(
+    PARTITIONS,
+    sets.filter(({ table }) => !withholdsPartitions(table)),
+  );
 }
 
 /** Higher than any version that a cluster reaches unless a recovery has raised it. */

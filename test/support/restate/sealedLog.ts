@@ -102,7 +102,7 @@ export function writeLog(dice: readonly number[], { vqueuesFrom, start }: ModelO
   log.elect();
   for (let step = 0; thrown < dice.length; step += 1) {
     if (step === vqueuesFrom) log.enableVqueues();
-    const event = roll(12);
+    const event = roll(24);
     const batch = event === 0 ? [] : log.drawBatch();
     // The leader repeats a batch whose acknowledgement was lost.
     if (event === 3 || event === 4) log.store(batch);

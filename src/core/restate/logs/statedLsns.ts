@@ -1,3 +1,4 @@
+import { logletName } from './loglets.ts';
 import type { RecordEvidence } from './records.ts';
 
 /** A log whose chain gives a call's record another LSN than the scheduler stated when it ran the call. */
@@ -7,6 +8,13 @@ export interface ShiftedLog {
   readonly logletId: bigint;
   readonly stated: bigint;
   readonly actual: bigint;
+}
+
+export function describeShift({ logId, logletId, stated, actual }: ShiftedLog): string {
+  return (
+    `The chain of log ${logId} contradicts its records: a call in loglet ${logletName(logletId)} was committed ` +
+    `at LSN ${stated}, and is now at ${actual}.`
+  );
 }
 
 interface StatedLsn {

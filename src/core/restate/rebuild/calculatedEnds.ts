@@ -3,7 +3,6 @@ import type { NodeIncarnation } from '../evidence.ts';
 import { splitLogletId } from '../logs/loglets.ts';
 import type { RecordEvidence } from '../logs/records.ts';
 import { FIRST_GUESS } from '../sets.ts';
-import type { PartitionTable } from '../values.ts';
 import {
   type Bounds,
   exactly,
@@ -156,9 +155,4 @@ function findCause(
   if (!isLastOpen) return 'only the sum';
   const isScheduled = loglets.some(({ records }) => records.some(({ schedules }) => schedules.length > 0));
   return isScheduled ? 'no later call' : 'no decisions';
-}
-
-/** A cluster has no partitions only while a recovery keeps them from starting. */
-export function withholdsPartitions(table: PartitionTable | undefined): boolean {
-  return table?.partitions.length === 0;
 }

@@ -4,7 +4,7 @@ import { fMajority, membersOf } from '../logs/loglets.ts';
 import { readsOurRecords } from '../logs/records.ts';
 import { findHeldLogs, HOLD_REASON } from '../nodes/inspection.ts';
 import { objectToGivingUp } from '../nodes/signsOfLife.ts';
-import { epochAbove, guessedVersion, newestCopy, versionAbove } from '../sets.ts';
+import { epochAbove, guessedVersion, newestCopy, newestTable, versionAbove } from '../sets.ts';
 import {
   CHAINS,
   type ClusterNode,
@@ -106,7 +106,7 @@ function findSurvivors({ nodes }: RebuiltSet, evidence: SetEvidence): Survivors 
   const left = nodes.filter(({ id, roles }) => !lost.has(id) && roles.includes('log-server'));
   const usual = newestCopy(CHAINS, evidence.sets)?.set.chains?.defaultReplication ?? {};
   const copies = Math.max(1, Math.min(copiesIn(usual), left.length));
-  const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions.length ?? 0;
+  const partitions = newestTable(evidence.sets)?.set.table?.partitions.length ?? 0;
   const probes = left.every(({ version }) => readsOurRecords(version)) ? partitions : 0;
   return { evidence, left, lost, nodes, replication: { node: copies }, probes };
 }
@@ -237,7 +237,7 @@ function partitionsOf(
   findReplicaSet: (partitionId: number) => readonly number[],
 ): RebuiltRegister[] {
   const { evidence, replication } = survivors;
-  const copy = newestCopy(PARTITIONS, evidence.sets);
+  const copy = newestTable(evidence.sets);
   const table = copy?.set.table;
   if (copy === undefined || table === undefined) return [];
   const content = { kind: 'table' as const, base: copy.value, table: { ...table, replication }, replication };

@@ -1,6 +1,6 @@
 import { canonicalJson } from '../../canonical.ts';
-import { newestCopy } from '../sets.ts';
-import { contradiction, NODES, PARTITIONS, type PartitionTable, type Problem } from '../values.ts';
+import { newestCopy, newestTable } from '../sets.ts';
+import { contradiction, NODES, type PartitionTable, type Problem } from '../values.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import type { SetEvidence } from './setEvidence.ts';
 
@@ -57,7 +57,7 @@ export function countPartitions({ markers }: SetEvidence, logs: readonly Rebuilt
 export function findContradictedFlags(evidence: SetEvidence, logs: readonly RebuiltLog[]): Problem[] {
   const { features, partitions } = evidence.stated;
   const nodes = newestCopy(NODES, evidence.sets)?.set;
-  const table = newestCopy(PARTITIONS, evidence.sets)?.set;
+  const table = newestTable(evidence.sets)?.set;
   const messages: string[] = [];
   const sorted = (names: readonly string[]): string => canonicalJson([...names].sort());
   if (features && nodes?.nodes && sorted(features) !== sorted(nodes.nodes.features))

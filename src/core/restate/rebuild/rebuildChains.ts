@@ -86,6 +86,7 @@ function rebuildLogs(
         sequencers,
         records: evidence.records ?? new Map(),
         backedUpEnds: (evidence.backedUpEnds ?? []).filter((end) => end.logId === logId),
+        shift: evidence.shiftedLogs?.find((one) => one.logId === logId),
         otherwise: shape,
         ...(segments !== undefined && {
           chain: { segments: withoutHold(segments), from: copy?.set.name ?? 'a register' },

@@ -3,6 +3,7 @@ import { decideVerdict } from '../../evidence.ts';
 import type { Interval } from '../../ids.ts';
 import type { NodeIncarnation } from '../evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from '../logs/loglets.ts';
+import { describeShift } from '../logs/statedLsns.ts';
 import { isReplicated, type Loglet, type Problem, type Segment } from '../values.ts';
 import { calculateBases, type FoundLoglet } from './calculatedEnds.ts';
 import {
@@ -59,6 +60,12 @@ class Walk {
       if (observed !== undefined && end !== undefined) this.#checkKnownEnd(segment, end, observed);
       return { segment, from: 'register', ...(end !== undefined && { end }), ...(observed && { observed }) };
     });
+    const { shift } = this.#evidence;
+    if (shift !== undefined)
+      this.#report(
+        'unproven',
+        `${describeShift(shift)} A rebuild cannot correct that; see \`vlog-dr assess\`.`,
+      );
     return segments.length > 0 || this.#lastExisting() >= 0;
   }
 

@@ -1,7 +1,15 @@
 import { largest, omitUndefined } from '../../compare.ts';
 import type { NodeIncarnation, PartitionStatus } from '../evidence.ts';
 import { HOLD_REASON } from '../nodes/inspection.ts';
-import { epochAbove, FIRST_GUESS, guessedVersion, newestCopy, versionAbove } from '../sets.ts';
+import {
+  epochAbove,
+  FIRST_GUESS,
+  guessedVersion,
+  newestCopy,
+  newestTable,
+  versionAbove,
+  withholdsPartitions,
+} from '../sets.ts';
 import {
   type ClusterNode,
   EPOCH_PREFIX,
@@ -10,7 +18,6 @@ import {
   type PartitionTable,
   type Replication,
 } from '../values.ts';
-import { withholdsPartitions } from './calculatedEnds.ts';
 import { countPartitions, equalRanges } from './provisioning.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import { asCopy, asEpoch, asMade, isLive, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
@@ -20,12 +27,11 @@ export function rebuildTable(
   evidence: SetEvidence,
   logs: readonly RebuiltLog[],
 ): { readonly table: PartitionTable; readonly register: RebuiltRegister } {
-  const sets = evidence.sets.filter(({ table }) => !withholdsPartitions(table));
-  const copy = newestCopy(PARTITIONS, sets);
+  const copy = newestTable(evidence.sets);
   const known = copy?.set.table;
   if (copy !== undefined && known !== undefined) {
     // A placeholder may have the same version as the table that it stands for.
-    const isWithheld = sets.length < evidence.sets.length;
+    const isWithheld = evidence.sets.some(({ table }) => withholdsPartitions(table));
     if (!isWithheld && isLive(evidence, PARTITIONS, copy))
       return { table: known, register: asCopy(PARTITIONS, copy) };
     const content = { kind: 'table' as const, base: copy.value, table: known };

@@ -7,6 +7,7 @@ import type { ApplicationLoss } from '../application/application.ts';
 import type { NodeIncarnation, ScatteredCopy } from '../evidence.ts';
 import { membersOf, sealSystem, showsExistence, writeSystem } from '../logs/loglets.ts';
 import type { RecordEvidence } from '../logs/records.ts';
+import type { ShiftedLog } from '../logs/statedLsns.ts';
 import { type ClusterNode, type Loglet, type Problem, type Segment, toServerId } from '../values.ts';
 import type { ArchivedTail, BackedUpEnd } from './setEvidence.ts';
 
@@ -36,6 +37,8 @@ export interface LogEvidence {
   /** The records that were read of each loglet. */
   readonly records: ReadonlyMap<bigint, readonly RecordEvidence[]>;
   readonly backedUpEnds: readonly BackedUpEnd[];
+  /** Present if the records contradict `chain`. */
+  readonly shift?: ShiftedLog | undefined;
 }
 
 /** The ends of a log's segments that the evidence does not decide, although LSNs depend on them. */

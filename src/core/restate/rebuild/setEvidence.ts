@@ -10,6 +10,7 @@ import type {
   SequencerStatus,
 } from '../evidence.ts';
 import type { RecordEvidence } from '../logs/records.ts';
+import type { ShiftedLog } from '../logs/statedLsns.ts';
 import { HOLD_REASON } from '../nodes/inspection.ts';
 import type { IdentityEvidence, ObservedNode } from '../nodes/nodeTable.ts';
 import type { SignOfLife } from '../nodes/signsOfLife.ts';
@@ -38,6 +39,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly sequencers?: readonly SequencerStatus[];
   /** The records that were read to decide the ends that no register states, by loglet. */
   readonly records?: ReadonlyMap<bigint, readonly RecordEvidence[]>;
+  /** The logs whose records contradict the chain in a register. Absent if they were not compared. */
+  readonly shiftedLogs?: readonly ShiftedLog[];
   readonly backedUpEnds?: readonly BackedUpEnd[];
   /** Whether each partition answers its clients. Present if a metadata store is serving. */
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;

@@ -99,9 +99,6 @@ export async function assessOnce(
   const wasRecovered = (store.registers.get(CHAINS)?.version ?? 0) >= FIRST_GUESS;
   const lsns =
     given.comparesLsns || wasRecovered ? await findShiftedLogs(cluster, evidence, rebuilt.logs) : undefined;
-  const unchecked = (lsns?.failures ?? []).map(
-    (failure) => `The LSNs in some records were not checked: ${failure}.`,
-  );
   const checked = runRestateChecks({
     ...state,
     ...point,
@@ -128,7 +125,11 @@ export async function assessOnce(
     hasDeployments: schema !== undefined && listDeployments(schema)?.length !== 0,
     ignoredRegisters: await findIgnoredRegisters(cluster, observation),
     outdated: await outdatedIn(cluster, observation),
-    problems: [...rebuilt.problems.map(({ message }) => message), ...observation.damaged, ...unchecked],
+    problems: [
+      ...rebuilt.problems.map(({ message }) => message),
+      ...observation.damaged,
+      ...(lsns?.problems ?? []),
+    ],
   });
   const revised = await withRepository(context, { observation, findings: checked });
   const findings = [...revised, ...(reads?.report(revised) ?? [])];

@@ -8,9 +8,8 @@ import {
   reportUnfinishedReplacement,
 } from '../../../core/findings/restate/checks/standby.ts';
 import type { RestateState } from '../../../core/findings/restate/clusterState.ts';
-import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import { hasHadFollower, isFollowed } from '../../../core/restate/restore/history.ts';
-import { newestCopy } from '../../../core/restate/sets.ts';
+import { newestCopy, withholdsPartitions } from '../../../core/restate/sets.ts';
 import { isStopped } from '../../../core/restate/standby/standby.ts';
 import { CHAINS, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';

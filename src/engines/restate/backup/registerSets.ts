@@ -2,7 +2,7 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
-import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
+import { withholdsPartitions } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { idOf, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { Runtime } from '../../../system/ports.ts';

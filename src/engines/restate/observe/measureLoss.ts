@@ -13,8 +13,8 @@ import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { type ArchivedTail, heldSpans, type SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { findExtent, isContinuedBy, type LogExtent } from '../../../core/restate/restore/history.ts';
-import { newestCopy } from '../../../core/restate/sets.ts';
-import { type Loglet, PARTITIONS, type PartitionTable } from '../../../core/restate/values.ts';
+import { newestTable } from '../../../core/restate/sets.ts';
+import type { Loglet, PartitionTable } from '../../../core/restate/values.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -57,7 +57,7 @@ export async function observeLoss(
   evidence: SetEvidence,
   { archive, isInspection }: { readonly archive: RecordArchive | undefined; readonly isInspection: boolean },
 ): Promise<LossReport | undefined> {
-  const partitions = newestCopy(PARTITIONS, evidence.sets)?.set.table?.partitions;
+  const partitions = newestTable(evidence.sets)?.set.table?.partitions;
   if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
     return undefined;
   const rebuilt = rebuildSet(evidence);

@@ -10,13 +10,13 @@ import type {
 } from '../../../core/restate/evidence.ts';
 import { judgeAppends } from '../../../core/restate/logs/workingCopies.ts';
 import { identify, type ObservedNode } from '../../../core/restate/nodes/nodeTable.ts';
-import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import {
   type BackedUpEnd,
   type SetEvidence,
   sameAddress,
 } from '../../../core/restate/rebuild/setEvidence.ts';
+import { withholdsPartitions } from '../../../core/restate/sets.ts';
 import { EPOCH_PREFIX, PARTITIONS } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
@@ -26,7 +26,7 @@ import type { EtcdRemains } from '../../metastore/restateRemains.ts';
 import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodePartitionTable, decodeSet } from '../format/decode.ts';
-import { type Handover, readHandover } from '../registers/placeholders.ts';
+import { type Handover, readHandover } from '../format/placeholders.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
 import { observeEnds } from './observeEnds.ts';

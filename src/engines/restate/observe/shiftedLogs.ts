@@ -14,8 +14,8 @@ const LOGS_AT_A_TIME = 8;
 
 export interface ComparedLsns {
   readonly shifted: readonly ShiftedLog[];
-  /** Why some log-servers could not be read. */
-  readonly failures: readonly string[];
+  /** Full sentences about the log-servers that could not be read. */
+  readonly problems: readonly string[];
 }
 
 /** Compares each segment that a register lists with the LSNs that its own records state. Changes nothing. */
@@ -34,7 +34,10 @@ export async function findShiftedLogs(
     );
     return shift === undefined ? [] : [{ logId, ...shift }];
   });
-  return { shifted: found.flat(), failures: [...reader.failures.values()] };
+  const problems = [...reader.failures.values()].map(
+    (failure) => `The LSNs in some records were not checked: ${failure}.`,
+  );
+  return { shifted: found.flat(), problems };
 }
 
 type Read = (loglet: Loglet, from: bigint, to: bigint) => ReturnType<typeof readEvidence>;

@@ -3,9 +3,9 @@ import { type FoundSet, newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, inFillOrder, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
+import { withPlaceholders } from '../format/placeholders.ts';
 import { withCurrentAddresses } from './fill.ts';
 import { mayPassWhileFilling, RETRYING } from './patch.ts';
-import { withPlaceholders } from './placeholders.ts';
 
 /**
  * A temporary metadata store lets waiting nodes join, so that their log-servers serve records. It has the cluster's

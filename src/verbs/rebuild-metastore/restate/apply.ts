@@ -11,13 +11,13 @@ import {
   newEtcdSteps,
   VERIFY_MEMBERS,
 } from '../../../engines/metastore/newCluster/steps.ts';
+import { withPlaceholders } from '../../../engines/restate/format/placeholders.ts';
 import { startExited } from '../../../engines/restate/nodes/nodeControl.ts';
 import { startNodeStep, stopNodeStep } from '../../../engines/restate/nodes/steps.ts';
 import { disableLostNodes } from '../../../engines/restate/observe/corrections.ts';
 import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts';
 import { assertAllReachable, awaitJoined, fillStore } from '../../../engines/restate/registers/fill.ts';
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
-import { withPlaceholders } from '../../../engines/restate/registers/placeholders.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';

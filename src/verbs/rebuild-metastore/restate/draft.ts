@@ -26,8 +26,8 @@ import {
 import { listHostAssumptions, listMissingCopies } from '../../../engines/metastore/newCluster/problems.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
+import { HANDOVER } from '../../../engines/restate/format/placeholders.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { HANDOVER } from '../../../engines/restate/registers/placeholders.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';

@@ -1,9 +1,12 @@
 import type { IgnoredRegister } from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
+import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { observeLostMajority } from '../../../engines/restate/archive/lostMajority.ts';
+import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
 import { findIgnoredRegisters } from '../../../engines/restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { findShiftedLogs } from '../../../engines/restate/observe/shiftedLogs.ts';
 
 export interface RebuildObservation extends RestateObservation {
   /** Absent if the repository holds nothing of the cluster, or could not be read. */
@@ -21,7 +24,10 @@ export async function observeForRebuild(
   ...[deps, extra, remains]: Parameters<typeof observeRestate>
 ): Promise<RebuildObservation> {
   const { value: backedUp, problem } = await orUnreadable(() => readBackedUp(deps));
-  const observed = await observeRestate(deps, { ...extra, backedUpEnds: backedUp?.ends }, remains);
+  const observed = await withShiftedLogs(
+    deps.cluster,
+    await observeRestate(deps, { ...extra, backedUpEnds: backedUp?.ends }, remains),
+  );
   const observation = {
     ...observed,
     ignoredRegisters: await findIgnoredRegisters(deps.cluster, observed),
@@ -30,4 +36,18 @@ export async function observeForRebuild(
   if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };
   const unread = `The logs were not compared with the repository, which could not be read: ${problem}`;
   return { ...observation, damaged: [...observation.damaged, unread] };
+}
+
+/**
+ * If a store was put back from an old copy, the nodes calculate the missing ends themselves, and may get them wrong.
+ * The chains of a store that serves are therefore compared with their records.
+ */
+async function withShiftedLogs(
+  cluster: RestateCluster,
+  observed: RestateObservation,
+): Promise<RestateObservation> {
+  const { evidence, store, damaged } = observed;
+  if (store.state !== 'serves' || observed.handover !== undefined) return observed;
+  const { shifted, problems } = await findShiftedLogs(cluster, evidence, rebuildSet(evidence).logs);
+  return { ...observed, evidence: { ...evidence, shiftedLogs: shifted }, damaged: [...damaged, ...problems] };
 }

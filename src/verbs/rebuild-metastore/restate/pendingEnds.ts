@@ -1,20 +1,15 @@
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent } from '../../../core/consent.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
-import { withholdsPartitions } from '../../../core/restate/rebuild/calculatedEnds.ts';
 import type { RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { type SetEvidence, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { RISK_OF_WRONG_END } from '../../../core/restate/rebuild/undecidedEnds.ts';
-import { newestCopy } from '../../../core/restate/sets.ts';
+import { newestCopy, withholdsPartitions } from '../../../core/restate/sets.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
 import { listOf, logsText } from '../../../core/text.ts';
+import { encodeHandover, type Handover, requireValue } from '../../../engines/restate/format/placeholders.ts';
 import type { RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import {
-  encodeHandover,
-  type Handover,
-  requireValue,
-} from '../../../engines/restate/registers/placeholders.ts';
 import type { RegistersPlan } from './schema.ts';
 
 /** The part of a plan that concerns ends whose evidence can be read only after the nodes have joined. */

@@ -134,6 +134,15 @@ describe('an end that no register states', () => {
   });
 });
 
+test('a chain that its own records contradict is not proven, although a register states it', () => {
+  const shiftedLogs = [{ logId: 0, logletId: 0n, stated: 4n, actual: 5n }];
+  expect(rebuilt(holding('1.0')).verdict).toBe('proven');
+  expect(rebuilt({ ...holding('1.0'), shiftedLogs })).toMatchObject({
+    verdict: 'unproven',
+    says: expect.stringContaining('committed at LSN 4, and is now at 5'),
+  });
+});
+
 describe('a log without any copy of its chain', () => {
   const alone = (log: string, sequencers: SetEvidence['sequencers']) =>
     judge({ ...holding(log), sets: [], sequencers, stated: { replication: REPLICATION } });
@@ -200,25 +209,28 @@ describe('any history of seals, repeated batches, elections and trims', () => {
     return { loglets, trims, log };
   }
 
-  test('gives every remaining record its old LSN whenever the log is proven', () => {
-    let provenWithSurplus = 0;
+  test('gives every remaining record its old LSN, unless it reports its loglet as undecided', () => {
+    let provenAfterSurplus = 0;
     fc.assert(
       fc.property(histories, (history) => {
         const { loglets, trims, log } = rebuildModel(history);
-        expect(log.undecided?.cause).not.toBe('contradicted');
-        if (log.verdict !== 'proven') return;
+        const { cause, loglets: undecided = [] } = log.undecided ?? {};
+        expect(cause).not.toBe('contradicted');
+        expect(log.verdict).toBe(cause === undefined ? 'proven' : 'unproven');
         // A loglet that is open and empty cannot be found, so the one before it seems to be the last.
         const last = log.segments.at(-1).segment.index;
         for (const [index, { base, length }] of loglets.slice(0, last + 1).entries()) {
+          if (undecided.includes(makeLogletId(0, index))) continue;
           const one = log.segments.find(({ segment }) => segment.index === index);
           if (length > trims[index] || one !== undefined) expect(one?.segment.base).toBe(base);
           if (one !== undefined && index < last) expect(one.end).toBe(base + BigInt(length));
+          const previous = loglets[index - 1];
+          if (one !== undefined && previous?.stored.length > previous?.length) provenAfterSurplus += 1;
         }
-        if (loglets.slice(0, last).some(({ stored, length }) => stored.length > length))
-          provenWithSurplus += 1;
       }),
       { numRuns: 1_000 },
     );
-    expect(provenWithSurplus).toBeGreaterThan(10);
+
+    expect(provenAfterSurplus).toBeGreaterThan(100);
   });
 });

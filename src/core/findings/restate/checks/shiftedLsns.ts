@@ -1,6 +1,6 @@
 import { shellText } from '../../../commandLine.ts';
 import { logId as toLogId } from '../../../ids.ts';
-import { logletName } from '../../../restate/logs/loglets.ts';
+import { describeShift } from '../../../restate/logs/statedLsns.ts';
 import { FIRST_GUESS, newestCopy } from '../../../restate/sets.ts';
 import { PARTITIONS } from '../../../restate/values.ts';
 import { listOf } from '../../../text.ts';
@@ -9,12 +9,11 @@ import type { RestateState } from '../clusterState.ts';
 
 /** The finding has no command, because only the operator knows which calls may be given up. */
 export const lsnsShifted: Check<RestateState> = (state) =>
-  (state.shiftedLogs ?? []).map(({ logId, logletId, stated, actual }) => ({
+  (state.shiftedLogs ?? []).map((shift) => ({
     code: 'LSNS_SHIFTED',
-    logId: toLogId(String(logId)),
+    logId: toLogId(String(shift.logId)),
     message:
-      `The chain of log ${logId} contradicts its records: a call in loglet ${logletName(logletId)} was committed ` +
-      `at LSN ${stated}, and is now at ${actual}. A recovery has ended an earlier segment at the wrong record. ` +
+      `${describeShift(shift)} A recovery has ended an earlier segment at the wrong record. ` +
       `Calls may have run twice or may never finish, and a replica that replays the log may crash. ${advise(state)}`,
   }));
 

@@ -5,7 +5,7 @@ import {
   HANDOVER,
   readHandover,
   withPlaceholders,
-} from '../../../../../src/engines/restate/registers/placeholders.ts';
+} from '../../../../../src/engines/restate/format/placeholders.ts';
 import { planRegisters } from '../../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { registersText } from '../../../../../src/verbs/rebuild-metastore/restate/text.ts';
 import { everywhere, evidence, live, waiting } from '../../../../support/restate/evidence.ts';

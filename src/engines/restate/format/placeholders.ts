@@ -3,9 +3,9 @@ import type { Frozen } from '../../../core/codec/common.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { frozenElectionsSchema, unknownSchema } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
-import { decodeChains, decodedOrUndefined, decodePartitionTable, requireDecoded } from '../format/decode.ts';
-import { encodeChains, encodePartitionTable } from '../format/encode.ts';
-import { decodeValue, encodeValue, recordIn } from '../format/flexbuffers.ts';
+import { decodeChains, decodedOrUndefined, decodePartitionTable, requireDecoded } from './decode.ts';
+import { encodeChains, encodePartitionTable } from './encode.ts';
+import { decodeValue, encodeValue, recordIn } from './flexbuffers.ts';
 
 /**
  * Log-servers return records only after their node has joined, and it joins only if the store has chains and a
