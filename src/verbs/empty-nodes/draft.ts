@@ -113,7 +113,9 @@ export function draftEmptyNodes(
     assumptions: listOf(
       nodes.length > 0 && 'The nodes have `auto-provision = false` when they start again.',
       unheard.length > 0 && `${listed(unheard)} could not be examined, and will not be changed.`,
-      missing !== undefined && `${listed(missing)} will never be started with the old data.`,
+      missing !== undefined &&
+        missing.length > 0 &&
+        `${listed(missing)} will never be started with the old data.`,
     ),
   };
 }

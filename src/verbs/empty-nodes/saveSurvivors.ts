@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { encodeConsent, listSubjects } from '../../core/consent.ts';
 import { attempt, DrError, isFailure, isPortError, PortError, reasonOf } from '../../core/errors.ts';
 import { listJoined } from '../../core/restate/evidence.ts';
-import { holdsData } from '../../core/restate/nodes/remains.ts';
+import { holdsData, type NodeContents } from '../../core/restate/nodes/remains.ts';
 import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
 import {
   describeObstacles,
@@ -233,14 +233,21 @@ function unarchived({ keptBy }: EmptyNodesPlan, problem: string, logIds: readonl
 /** With the data of a missing node, the cluster may be able to continue, and a restore would lose work. */
 async function assertStillMissing(input: Emptying): Promise<void> {
   const { plan } = input;
-  const returned = (await observeContents(input))
-    .filter(
-      (node) => holdsData(node) && plan.nodes.every(({ address }) => !sameAddress(address, node.address)),
-    )
+  const [contents, observed] = await Promise.all([observeContents(input), input.cluster.observe()]);
+  const isAmong = (nodes: readonly { readonly address: string }[], { address }: NodeContents): boolean =>
+    nodes.some((one) => sameAddress(one.address, address));
+  // The plan also lists a stopped node whose directory it can see. If that node runs now, it has the old store.
+  const hasStarted = (node: NodeContents): boolean =>
+    plan.temporaryStore !== undefined &&
+    node.holds === 'this cluster' &&
+    !isAmong(plan.temporaryStore.members, node) &&
+    identAt(observed, node.address) !== undefined;
+  const returned = contents
+    .filter((node) => holdsData(node) && (!isAmong(plan.nodes, node) || hasStarted(node)))
     .map(({ name }) => name);
   if (returned.length === 0) return;
   throw new DrError('E_PLAN_OUT_OF_DATE', {
-    message: `There is data on ${listed(returned)} now, which the plan does not state. The run has stopped, and has deleted nothing.`,
+    message: `The plan does not state that ${listed(returned)} would return with data. The run has stopped, and has deleted nothing.`,
     hint: listOf(
       describeStoreUndo(plan, input.journal.runId),
       'Run `vlog-dr assess` to see whether the cluster can continue.',

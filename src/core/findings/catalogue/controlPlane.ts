@@ -64,12 +64,14 @@ export const CONTROL_PLANE_FINDINGS = {
     severity: 'critical',
     engines: ['native', 'restate'],
     meaning:
-      "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters, so vlog-dr writes to none of them.",
+      "The MetaStore's endpoints belong to different etcd or ZooKeeper clusters, or Restate's nodes run two " +
+      'built-in stores. vlog-dr writes to none of them.',
     summary: "The MetaStore's endpoints belong to different clusters.",
     doNot: 'Do not rebuild the MetaStore, and do not restart clients.',
     playbook: 'metastore-split',
     next: nextCommand('force-new-cluster'),
-    remedy: 'Stop the members of the outdated clusters. `vlog-dr guide` then adds them to the current one.',
+    remedy:
+      'Stop the members of the outdated clusters. On etcd and ZooKeeper, `vlog-dr guide` then adds them to the current one.',
     weighs: 'risk',
   },
   METASTORE_DIVERGED: {

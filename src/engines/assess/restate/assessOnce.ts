@@ -2,7 +2,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
-import { isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
+import { findSplitStore, isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
 import { hasStopped } from '../../../core/findings/restate/clusterState.ts';
 import { judgeCluster, reportFindings, runRestateChecks } from '../../../core/findings/restate/findings.ts';
 import { assessLog, assessPartitions } from '../../../core/findings/restate/report.ts';
@@ -58,7 +58,10 @@ export async function assessOnce(
     cluster.settings(),
   ]);
   const { evidence, store } = observation;
+  // With two stores, every other check would describe only the one that happens to answer.
+  const split = store.kind === 'builtin' ? findSplitStore(store.health) : undefined;
   const notServing =
+    (split && [split]) ??
     (await findUnfinishedRecovery(context, observation)) ??
     (await findStandby(context, observation.nodes)) ??
     (await findSealedProduction(context, observation));

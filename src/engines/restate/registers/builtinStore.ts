@@ -179,6 +179,11 @@ function listMembers(
   const [newest] = asked
     .flatMap(({ reply }) => (reply?.status === MEMBER && reply.configuration ? reply.configuration : []))
     .sort((a, b) => (b.version?.value ?? 0) - (a.version?.value ?? 0));
+  if (hasSeveralStores(asked))
+    return asked.map((one) => ({
+      ...toMember(one),
+      ...(one.reply?.leader && { clusterId: `N${one.reply.leader}` }),
+    }));
   if (newest === undefined || nodes === undefined) return asked.filter(isVoting).map(toMember);
   const members = newest.members.map(({ key }) => ({ key, node: nodes.find(({ id }) => id === key) }));
   const addresses = members.flatMap(({ node }) => (node === undefined ? [] : normalAddress(node.address)));
@@ -192,6 +197,17 @@ function listMembers(
       failure: 'it was removed from the cluster, but not from the store',
     }));
   return [...counted, ...removed].map(toMember);
+}
+
+/**
+ * A recovery gives the nodes a new store with the cluster's own fingerprint. If a majority of the old store returns,
+ * only the leaders tell the two apart: one of them is no member of the other's store.
+ */
+export function hasSeveralStores(asked: readonly Pick<MemberStatus, 'reply'>[]): boolean {
+  const led = asked.flatMap(({ reply }) => (reply?.status === MEMBER && reply.leader > 0 ? reply : []));
+  const includes = ({ configuration }: StatusReply, id: number): boolean =>
+    configuration?.members.some(({ key }) => key === id) !== false;
+  return led.some((one) => includes(one, one.leader) && led.some((other) => !includes(one, other.leader)));
 }
 
 function toMember({ address, reply, failure }: MemberStatus): MetaStoreHealth['members'][number] {

@@ -1,3 +1,5 @@
+import { refusal } from '../../../core/errors.ts';
+import { findSplitStore } from '../../../core/findings/restate/checks/metaStore.ts';
 import type { IgnoredRegister } from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
@@ -28,6 +30,9 @@ export async function observeForRebuild(
     deps.cluster,
     await observeRestate(deps, { ...extra, backedUpEnds: backedUp?.ends }, remains),
   );
+  const split = observed.store.kind === 'builtin' ? findSplitStore(observed.store.health) : undefined;
+  if (split !== undefined)
+    throw refusal('E_CONTRADICTION', { message: split.message, hint: 'Then run `vlog-dr assess`.' });
   const observation = {
     ...observed,
     ignoredRegisters: await findIgnoredRegisters(deps.cluster, observed),

@@ -1,4 +1,5 @@
 import { nextCommand, shellText } from '../../../commandLine.ts';
+import { grouped } from '../../../compare.ts';
 import { describeIgnored } from '../../../restate/application/recoveredServices.ts';
 import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
@@ -7,7 +8,7 @@ import { inflect, listed, listOf, plural } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import { type AssessedServer, remembersRegisters } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
-import { adviseOnMembers, findFilling, findSplit } from '../../metaStore.ts';
+import { adviseOnMembers, findFilling, findSplit, isSplit } from '../../metaStore.ts';
 import type { RestateState } from '../clusterState.ts';
 import { isDown, isStoreCutOffByMove } from './nodes.ts';
 
@@ -51,7 +52,7 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
     : {
         code: 'METASTORE_STALE',
         message:
-          `The metadata store is out of date: ${outdated}. It may have been restored from an old copy. ` +
+          `The metadata store cannot be trusted, because ${outdated}. It may have been restored from an old copy. ` +
           'Do not restart a node, and do not reconfigure a log, which would leave the log sealed. ' +
           'The command brings the store up to date.',
         next: REBUILD,
@@ -63,6 +64,20 @@ export function reportUnfinishedRebuild(): Finding {
     'No record is lost. If the rebuild has stopped, run it again. ' +
     'An interrupted `empty-nodes` leaves the same state, and can be resumed or repeated.';
   return { code: 'METASTORE_STALE', message, next: REBUILD };
+}
+
+/** Reports nodes that run two built-in stores side by side. */
+export function findSplitStore({ members }: Pick<RestateState['metaStore'], 'members'>): Finding | undefined {
+  if (!isSplit({ members })) return undefined;
+  const stores = [...grouped(members, ({ clusterId }) => clusterId)].map(
+    ([leader, own]) => `${listed(own.map(({ id }) => id))} with the leader ${leader}`,
+  );
+  const message =
+    `The nodes run separate metadata stores: ${stores.join('; ')}. A recovery has created a new store, and nodes ` +
+    'have returned with the old one. If that was an interrupted `empty-nodes`, stop the nodes that it restarted, put ' +
+    'replicated-metadata-server.RUN.old in place of replicated-metadata-server, and start them. After a rebuild, ' +
+    'stop the nodes that have returned, move their replicated-metadata-server aside, and start them.';
+  return { code: 'METASTORE_SPLIT', message };
 }
 
 const metaStoreUnreachable: Check<RestateState> = (state) => {
