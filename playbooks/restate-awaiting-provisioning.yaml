@@ -123,6 +123,18 @@ steps:
     ifItFails: *fails
     undo: *undo
   - do: run
+    id: finish
+    phase: recovery
+    title: Finish the rebuild that has stopped before the partitions started
+    when: { finding: METASTORE_STALE }
+    why: The nodes have joined, so the plan can read the records. It names any end of a segment that they do not decide.
+    command: rebuild-metastore --from-loglets
+    needs: { finding: METASTORE_STALE }
+    consents: *consents
+    verify: { not: { finding: METASTORE_STALE } }
+    ifItFails: *fails
+    undo: *undo
+  - do: run
     id: survivors
     phase: recovery
     title: Continue all logs without the missing nodes
