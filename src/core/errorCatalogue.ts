@@ -142,7 +142,7 @@ export const ERROR_CATALOGUE = {
     hint: 'Run `vlog-dr backup`: it adds the versions that the MetaStore still keeps, and marks the others.',
   },
   E_PLAN_OUT_OF_DATE: {
-    title: 'The cluster has changed since the plan was made',
+    title: 'The plan no longer holds',
     exit: EXIT.refused,
     hint: 'Make a new plan and review it. `vlog-dr assess` shows what is still needed.',
   },

@@ -121,6 +121,8 @@ export function nextAfterVerify(result: Verification): Advice {
   if (verdict === 'unreachable' || hasFoundNoCopy(result)) return nextCommand('assess');
   // Only `assess` checks whether the repository has the lost entries.
   if (problems.some(({ next }) => next?.args.includes('--accept-loss'))) return nextCommand('assess');
+  // No command corrects a shift, and the remedies of its symptoms would discard a partition's state.
+  if (problems.some(({ code }) => code === 'LSNS_SHIFTED')) return nextCommand('assess');
   const first = [...groupFindings(problems), ...problems].find((problem) => problem.next !== null);
   return first?.next ?? (verdict === 'ok' ? 'nothing to do.' : nextCommand('assess'));
 }

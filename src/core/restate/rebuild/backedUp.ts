@@ -2,11 +2,11 @@ import type { Span } from '../../archive.ts';
 import { decideVerdict } from '../../evidence.ts';
 import { containsCommitQuorum } from '../../quorum.ts';
 import { listed } from '../../text.ts';
-import { membersOf, showsExistence, writeSystem } from '../logs/loglets.ts';
+import { membersOf, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, type Problem, toServerId } from '../values.ts';
 import type { RebuiltSet } from './rebuildSet.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
-import { type BackedUpEnd, nodeIdAt, type SetEvidence } from './setEvidence.ts';
+import { type BackedUpEnd, listBlankNodes, type SetEvidence } from './setEvidence.ts';
 
 /** The logs of a set after they were compared with the repository. */
 export interface ComparedSet extends RebuiltSet {
@@ -31,8 +31,10 @@ export function compareWithBackups(
   const logs = rebuilt.logs.map((log): RebuiltLog => {
     const own = ends.filter(({ logId }) => logId === log.logId);
     const missing = findMissing(log, own);
+    const hadRecords =
+      own.some(({ end }) => end > 1n) || log.segments.some(({ observed }) => observed?.exists);
     if (missing === undefined)
-      return withProblem(log, own.some(({ end }) => end > 1n) && doubtBlankNodes(log, blank, rebuilt.nodes));
+      return withProblem(log, hadRecords && doubtBlankNodes(log, blank, rebuilt.nodes));
     shortLogs.push(log.logId);
     const message =
       `Log ${log.logId} reached ${missing.to} according to the repository, ` +
@@ -61,14 +63,6 @@ function findMissing({ segments }: RebuiltLog, ends: readonly BackedUpEnd[]): Sp
     .filter(({ segmentIndex }) => segmentIndex >= registered)
     .reduce((most, { end }) => (end > most ? end : most), from);
   return to > from ? { from, to } : undefined;
-}
-
-/** The log-servers that answered, and hold no trace of any loglet. */
-function listBlankNodes(nodes: readonly ClusterNode[], evidence: SetEvidence): ClusterNode[] {
-  const ids = [...evidence.stored].flatMap(([address, copies]) =>
-    copies.some(showsExistence) ? [] : (nodeIdAt(evidence, nodes, address) ?? []),
-  );
-  return nodes.filter(({ id, storageState }) => ids.includes(id) && storageState === 'read-write');
 }
 
 /**

@@ -84,7 +84,7 @@ function beginsAtOne(loglets: readonly FoundLoglet[]): boolean {
 }
 
 /** The number of records up to the last one that a reachable node has stored or heard of. */
-export function mostStored({ observed }: { readonly observed: LogletStatus }): bigint {
+function mostStored({ observed }: FoundLoglet): bigint {
   return largest(observed.highestLocal, observed.bounds.told) - 1n;
 }
 

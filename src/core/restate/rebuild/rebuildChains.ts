@@ -13,7 +13,15 @@ import {
 } from '../values.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import type { LogletAnswer, LogletShape, RebuiltLog } from './rebuiltLog.ts';
-import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
+import {
+  asCopy,
+  asMade,
+  isLive,
+  listBlankNodes,
+  nodeIdAt,
+  type RebuiltRegister,
+  type SetEvidence,
+} from './setEvidence.ts';
 
 interface RebuiltChains {
   readonly logs: readonly RebuiltLog[];
@@ -72,6 +80,8 @@ function rebuildLogs(
     ),
   );
   const living = new Set(evidence.observed.flatMap(({ ident }) => ident?.node?.id ?? []));
+  const withoutLoglets = listBlankNodes(nodes, evidence).map(({ id }) => id);
+  const blank = new Set(withoutLoglets.length < answering.size ? withoutLoglets : []);
   const ids = [...(chains?.logs.keys() ?? []), ...answers.keys()];
   return [...new Set(ids)]
     .sort((a, b) => a - b)
@@ -82,6 +92,7 @@ function rebuildLogs(
         answers: answers.get(logId) ?? new Map(),
         nodes,
         answering,
+        blank,
         living,
         sequencers,
         records: evidence.records ?? new Map(),

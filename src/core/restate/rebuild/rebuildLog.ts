@@ -1,10 +1,11 @@
 import { ascending } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
 import type { Interval } from '../../ids.ts';
+import { listed } from '../../text.ts';
 import type { NodeIncarnation } from '../evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from '../logs/loglets.ts';
 import { describeShift } from '../logs/statedLsns.ts';
-import { isReplicated, type Loglet, type Problem, type Segment } from '../values.ts';
+import { isReplicated, type Loglet, nodeName, type Problem, type Segment, toServerId } from '../values.ts';
 import { calculateBases, type FoundLoglet } from './calculatedEnds.ts';
 import {
   assessLoglet,
@@ -32,6 +33,7 @@ export function rebuildLog(evidence: LogEvidence): RebuiltLog | undefined {
   if (!walk.known()) return undefined;
   walk.onward();
   walk.checkEnd();
+  walk.checkWitnesses();
   return walk.result();
 }
 
@@ -203,6 +205,25 @@ class Walk {
         `because ${silent.map(({ name }) => name).join(', ')} are unreachable and could have ` +
         'acknowledged records of a later loglet on their own.',
       assessLoglet(given ?? [], otherwise, nodes).wouldSettle,
+    );
+  }
+
+  /**
+   * A log-server with a new disk answers like one that was never sent a record. Together with the unreachable nodes, it
+   * may have acknowledged records, and even later loglets, that no other node has seen.
+   */
+  checkWitnesses(): void {
+    const { logId, answering, blank, otherwise, nodes } = this.#evidence;
+    const witnesses = new Set([...answering].filter((id) => !blank.has(id)));
+    const silent = otherwise.nodeset.filter((id) => !answering.has(id));
+    if (silent.length === 0 || silentCouldHold(answering, otherwise, nodes)) return;
+    if (!silentCouldHold(witnesses, otherwise, nodes)) return;
+    const name = (ids: Iterable<number>): string => listed([...ids].map((id) => nodeName(nodes, id)));
+    this.#report(
+      'unproven',
+      `Log ${logId} may have further records on ${name(silent)}, which cannot be reached, ` +
+        `because ${name(blank)} may have lost the other copies with an emptied disk.`,
+      [silent.map(toServerId)],
     );
   }
 

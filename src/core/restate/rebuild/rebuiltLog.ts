@@ -26,6 +26,8 @@ export interface LogEvidence {
   readonly nodes: readonly ClusterNode[];
   /** Nodes whose log-server answered. */
   readonly answering: ReadonlySet<number>;
+  /** Those of them that hold no loglet of any log, although another node does. */
+  readonly blank: ReadonlySet<number>;
   /** Nodes that kept running when the registers were lost, and still have them cached. */
   readonly living: ReadonlySet<number>;
   /**
@@ -224,7 +226,7 @@ export interface ScatteredAnswer {
 /** The bounds that the answers place on the tail of a sealed loglet. Positions are relative to the loglet. */
 interface TailBounds {
   /**
-   * The highest tail that any copy was told. It proves no end, because a node that opens a sealed loglet searches for
+   * The highest global tail that any copy reports. It proves no end, because a node that opens a sealed loglet searches for
    * its tail again, and then reports any records beyond the end as committed.
    */
   readonly told: Position;

@@ -9,6 +9,7 @@ import type {
   ScatteredCopy,
   SequencerStatus,
 } from '../evidence.ts';
+import { showsExistence } from '../logs/loglets.ts';
 import type { RecordEvidence } from '../logs/records.ts';
 import type { ShiftedLog } from '../logs/statedLsns.ts';
 import { HOLD_REASON } from '../nodes/inspection.ts';
@@ -241,6 +242,14 @@ export function nodeIdAt(
   const known =
     nodes.find(({ name }) => name === seen?.name) ?? nodes.find((node) => sameAddress(node.address, address));
   return reported ?? known?.id;
+}
+
+/** The log-servers that answered, and hold no trace of any loglet. */
+export function listBlankNodes(nodes: readonly ClusterNode[], evidence: SetEvidence): ClusterNode[] {
+  const ids = [...evidence.stored].flatMap(([address, copies]) =>
+    copies.some(showsExistence) ? [] : (nodeIdAt(evidence, nodes, address) ?? []),
+  );
+  return nodes.filter(({ id, storageState }) => ids.includes(id) && storageState === 'read-write');
 }
 
 export function sameAddress(a: string, b: string): boolean {

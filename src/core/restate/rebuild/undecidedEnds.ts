@@ -3,7 +3,7 @@ import { logletName } from '../logs/loglets.ts';
 import type { Problem } from '../values.ts';
 import type { UndecidedEnds } from './rebuiltLog.ts';
 
-/** What the operator accepts by continuing with an end that is not proven. */
+/** The risk that the operator accepts by continuing with an end that is not proven. */
 export const RISK_OF_WRONG_END =
   'If an end is wrong, every later record gets a wrong LSN. Calls may then run twice or never finish, ' +
   'a partition may stop, and nodes may crash at every start.';

@@ -16,6 +16,8 @@ import { splitList } from '../../../core/quantities.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
 import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
+import { newestCopy } from '../../../core/restate/sets.ts';
+import { CHAINS } from '../../../core/restate/values.ts';
 import { type Advice, adviceText, inflect, listOf, plural } from '../../../core/text.ts';
 import { refuseDivergence } from '../../../engines/common/memberAgreement.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
@@ -64,6 +66,7 @@ export async function rebuildRegisters(
   );
   if (newEtcd === undefined) {
     assertExamined(observation.store);
+    assertNoneIgnored(observation, remains);
     refuseDivergence(observation.store.health);
   }
   if (answering.length === 0)
@@ -85,6 +88,24 @@ export async function rebuildRegisters(
     newEtcd,
   });
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
+}
+
+/** A copy of etcd is used only to create a new one, which the stopped run has already done from an older copy. */
+function assertNoneIgnored(
+  { handover, evidence }: RestateObservation,
+  remains: EtcdRemains | undefined,
+): void {
+  const known = newestCopy(CHAINS, evidence.sets)?.value.version ?? 0;
+  const newer = remains?.survivors.find(
+    ({ contents }) => (contents?.registers.get(CHAINS)?.version ?? 0) > known,
+  );
+  if (handover === undefined || newer === undefined) return;
+  throw refusal('E_USAGE', {
+    message: `${newer.name} has newer chains, but cannot be added to the etcd that the stopped recovery has created.`,
+    hint:
+      'Stop the Restate nodes, start every etcd member with an empty data directory, start the nodes again, ' +
+      'and repeat this command.',
+  });
 }
 
 /** A store that answers may be intact, and so may one in a bucket that cannot be read. */

@@ -13,7 +13,7 @@ import { guessedSequencers } from '../../../core/restate/rebuild/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
-import { listOf, momentText } from '../../../core/text.ts';
+import { listed, listOf, momentText } from '../../../core/text.ts';
 import {
   changesMembers,
   describeMember,
@@ -273,14 +273,18 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
 /** Returns the assumptions on which the plan depends. They are printed with the plan. */
 function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservation): string[] {
   const names = plan.nodes.map(({ name }) => name).join(', ');
+  const unreachable = plan.nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
   const completed = plan.logs.some((log) => log.completed > 0);
   const { replication } = evidence.stated;
   return listOf(
     `These are all the log-servers of this cluster that may hold records: ${names}.`,
+    unreachable.length > 0 &&
+      `No reachable node runs on an older copy of its disk. If one does, start ${listed(unreachable)} first, ` +
+        'or acknowledged records will be lost.',
     'No other control plane writes to the old store, and `restatectl provision` is not run.',
     ...unsignedAssumption({ isSigned: !usesUnsigned }),
     completed &&
-      'No log has four consecutive empty loglets, no log-server has lost its disk, ' +
+      'No log has four consecutive empty loglets, ' +
         'and no recovery has shortened a log since the newest copy of its chain.',
     completed &&
       replication !== undefined &&

@@ -69,7 +69,7 @@ describe('an end that no register states', () => {
     ['its leader continues after an empty loglet', '1.0 1.1 | | 1.2', '0@1..3 2@3..'],
     ['the seal left out a repeated record', '1.0 1.1 | 1.1 +a 1.2/a@3', '0@1..2 1@2..'],
     ['the seal kept a repeated record', '1.0 1.1 | 1.1 +a 1.2/a@4', '0@1..3 1@3..'],
-    ['a dead leader left records that nobody repeats', '1.0 1.1 1.2 | 2.0 +a 2.1/a@3', '0@1..2 1@2..'],
+    ['a dead leader left records that are not repeated', '1.0 1.1 1.2 | 2.0 +a 2.1/a@3', '0@1..2 1@2..'],
     ['the seal left out a whole loglet', '1.0 | 1.1 | 1.1 +a 1.2/a@3', '0@1..2 2@2..'],
     [
       'a call is scheduled only in the next loglet',

@@ -110,6 +110,19 @@ describe('the end of a log', () => {
     ]);
   });
 
+  test('is unproven if a node with an empty disk and an unreachable one could have continued it', () => {
+    const sets = [found('backup', 'backup B')];
+    const withThird = (third: string) =>
+      new Map([
+        ['http://n1/', [copy(0, 0, 'open 9/9')]],
+        ['http://n3/', [copy(0, 0, third)]],
+      ]);
+    expect(rebuilt({ sets, stored: withThird('open 9/9') }).verdict).toBe('proven');
+    expect(rebuilt({ sets, stored: withThird('open 1/1') }).logs[0].problems).toMatchObject([
+      { weighs: 'unproven', message: expect.stringContaining('n3 may have lost'), wouldSettle: [['N2']] },
+    ]);
+  });
+
   test('is not judged if its segment is of an unknown kind', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], [], [1])).toMatchObject({ last: 'unknown', problems: [] });
   });

@@ -1,9 +1,6 @@
 import { shellText } from '../../../commandLine.ts';
 import { logId as toLogId } from '../../../ids.ts';
 import { describeShift } from '../../../restate/logs/statedLsns.ts';
-import { FIRST_GUESS, newestCopy } from '../../../restate/sets.ts';
-import { PARTITIONS } from '../../../restate/values.ts';
-import { listOf } from '../../../text.ts';
 import type { Check } from '../../finding.ts';
 import type { RestateState } from '../clusterState.ts';
 
@@ -17,13 +14,10 @@ export const lsnsShifted: Check<RestateState> = (state) =>
       `Calls may have run twice or may never finish, and a replica that replays the log may crash. ${advise(state)}`,
   }));
 
-function advise({ evidence, logServers }: RestateState): string {
-  // A recovery writes the partition table with its own time in seconds as the version.
-  const version = newestCopy(PARTITIONS, evidence.sets)?.value.version ?? 0;
-  const query = listOf(
-    "SELECT id, target FROM sys_invocation_status WHERE status <> 'completed'",
-    version > FIRST_GUESS && `created_at < '${new Date(version * 1_000).toISOString()}'`,
-  ).join(' AND ');
+const OPEN_CALLS =
+  "SELECT id, target FROM sys_invocation_status WHERE status <> 'completed' ORDER BY created_at";
+
+function advise({ logServers }: RestateState): string {
   const address = logServers.find(({ state }) => state === 'ok')?.node?.address;
   const snapshot = shellText([
     'restatectl',
@@ -33,10 +27,11 @@ function advise({ evidence, logServers }: RestateState): string {
     ...(address ? ['-s', address] : []),
   ]);
   return (
-    `List the calls that have been open since then with \`restate sql "${query} ORDER BY created_at"\`. ` +
+    `List the open calls with \`restate sql "${OPEN_CALLS}"\`. ` +
     'End those that hang with `restate invocations kill`, in that order, because a partition can stop permanently ' +
     'if a call ends before its caller. Reconcile their data. ' +
     `Then run \`${snapshot}\`, so that no replica replays these records. ` +
+    'Restate trims only up to the oldest snapshot that it retains, so repeat that until the finding is gone. ' +
     'If the nodes keep crashing, restore a moment from before the metadata was lost.'
   );
 }
