@@ -201,7 +201,7 @@ function listMembers(
 
 /**
  * A recovery gives the nodes a new store with the cluster's own fingerprint. If a majority of the old store returns,
- * only the leaders tell the two apart: one of them is no member of the other's store.
+ * only their leaders distinguish the two: one of them is no member of the other's store.
  */
 export function hasSeveralStores(asked: readonly Pick<MemberStatus, 'reply'>[]): boolean {
   const led = asked.flatMap(({ reply }) => (reply?.status === MEMBER && reply.leader > 0 ? reply : []));
