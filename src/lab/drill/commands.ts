@@ -100,7 +100,7 @@ function storyText({ out }: App, result: DrillResult): string {
     '',
     `RTO      ${rtoText(result)}`,
     `RPO      ${rpoText(result)}`,
-    `verdict  ${verdict}${verdict === expected ? '' : `, expected ${expected}`}`,
+    `verdict  ${verdict}${result.ok || verdict === expected ? '' : `, expected ${expected}`}`,
     ...problems.map((problem) => `PROBLEM  ${problem}`),
     result.ok ? 'The drill passed.' : 'THE DRILL FAILED.',
     ...(dir === null ? [] : [`The cluster's files are kept in ${dir}`]),
