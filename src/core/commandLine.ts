@@ -59,11 +59,14 @@ export function commandOn(verb: 'reconfigure' | 'seal', logs: readonly string[])
 
 /**
  * Returns one flag for each risk, and collapses many `--accept-loss LOG` flags into `--accept-loss all`,
- * unless the plan's command reads `all` as the name of a log.
+ * unless the plan's command reads `all` as the name of a log or node.
  */
 export function consentFlags(needs: readonly ConsentFlag[], planKind?: string): ConsentFlag[] {
   const risks = [...new Set(needs)].map(decodeConsent);
-  const isAllAName = planKind === 'retire' || risks.some((risk) => isOfLog(risk) && risk.subject === 'all');
+  const isAllAName =
+    planKind === 'retire' ||
+    planKind === 'empty-nodes' ||
+    risks.some((risk) => isOfLog(risk) && risk.subject === 'all');
   if (isAllAName) return [...new Set(needs)];
   const collapse = (risk: Risk): Risk =>
     isOfLog(risk) && risks.filter((one) => isOfLog(one) && one.kind === risk.kind).length > MOST_TYPED

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { consentArgs } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { observeLostMajority } from '../../../../src/engines/restate/archive/lostMajority.ts';
@@ -152,6 +153,16 @@ describe('the plan for a survivor that has rebooted', () => {
     const plan = await planFor(await contextFor(), { others: [{ name: 'n2', holds: 'this cluster' }] });
     expect(plan).toMatchObject({ decision: 'refuse', needs: expect.arrayContaining(['--accept-loss n2']) });
     expect(emptyNodesKind.wayWithoutLoss(plan)).toMatch(/^start the nodes/);
+  });
+
+  test('advises consents that it accepts, however many it needs', async () => {
+    const context = await contextFor();
+    const others = ['n2', 'n3', 'n4', 'n5', 'n6'].map((name) => ({ name, holds: 'this cluster' }));
+    const { needs, kind } = await planFor(context, { others });
+    const args = consentArgs(needs, kind);
+    const acceptLoss = args.filter((_, index) => args[index - 1] === '--accept-loss');
+    const { given } = await planFor(context, { others, acceptLoss });
+    expect(given).toEqual(expect.arrayContaining(needs.filter((flag) => flag.startsWith('--accept-loss'))));
   });
 });
 
