@@ -125,7 +125,9 @@ async function planWithRecords(input: SavedInput): Promise<ReturnType<typeof dra
 function cannotRead(cause: string): DrError {
   return new DrError('E_UNREACHABLE', {
     message: `The ends of the segments cannot be checked, because ${cause}. No partition has started yet.`,
-    hint: 'Check the output of the nodes, and then resume the run.',
+    hint:
+      'Check the output of the nodes, and then resume the run. If a node cannot start, ' +
+      `${adviceText(nextCommand('rebuild-metastore'))} plans the rest without it.`,
   });
 }
 
