@@ -44,6 +44,11 @@ export function newestCopy(key: string, sets: readonly FoundSet[]): FoundRegiste
   )[0];
 }
 
+/** The chains of a temporary metadata store, and of an unfinished rebuild, have no logs. */
+export function hasLogs({ chains }: FoundSet): boolean {
+  return (chains?.logs.size ?? 0) > 0;
+}
+
 /** A cluster has no partitions only while a recovery keeps them from starting. */
 export function withholdsPartitions(table: PartitionTable | undefined): boolean {
   return table?.partitions.length === 0;

@@ -8,9 +8,9 @@ import {
   describeObstacles,
   describeUnarchived,
   findSurvivors,
-  hasLogs,
   type Survivors,
 } from '../../core/restate/restore/survivingRecords.ts';
+import { hasLogs } from '../../core/restate/sets.ts';
 import { listed, listOf, plural } from '../../core/text.ts';
 import { archiveSurvivors, proveArchiveWritable } from '../../engines/restate/archive/survivors.ts';
 import { saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';

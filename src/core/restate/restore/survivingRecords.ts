@@ -4,7 +4,7 @@ import { logsText } from '../../text.ts';
 import { showsExistence, splitLogletId } from '../logs/loglets.ts';
 import { withoutHold } from '../nodes/inspection.ts';
 import { heldSpans, nodeIdAt, type SetEvidence, type StoredLoglet } from '../rebuild/setEvidence.ts';
-import { type FoundSet, newestCopy } from '../sets.ts';
+import { hasLogs, newestCopy } from '../sets.ts';
 import {
   CHAINS,
   isReplicated,
@@ -31,11 +31,6 @@ export interface Survivors {
    * - `restarted`: a survivor has lost its memory, and with it the acknowledgements of its last seconds.
    */
   readonly knowledge: 'current' | 'remembered' | 'restarted';
-}
-
-/** The placeholder of a temporary metadata store has no logs. */
-export function hasLogs({ chains }: FoundSet): boolean {
-  return (chains?.logs.size ?? 0) > 0;
 }
 
 /** Returns `undefined` if no register states the nodes and the chains. */

@@ -8,11 +8,11 @@ import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import {
   coversEveryLog,
   findSurvivors,
-  hasLogs,
   mayRebuildKeepMore,
   type Survivors,
   withObstacle,
 } from '../../../core/restate/restore/survivingRecords.ts';
+import { hasLogs } from '../../../core/restate/sets.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -21,7 +21,7 @@ import type { RestateContext } from '../context.ts';
 import { orUnreadable } from '../observe/backedUp.ts';
 import { detectStoreKind } from '../observe/observe.ts';
 import { describeFollowedArchive } from './summary.ts';
-import { surveySurvivors } from './survivors.ts';
+import { readNewestHeld, surveySurvivors } from './survivors.ts';
 
 const LOGS_AT_A_TIME = 8;
 /** Even a working follower leaves about this much work unarchived, so losing it is no reason for a rebuild. */
@@ -111,11 +111,7 @@ async function findNewestTime(
     if (range.to < range.from) continue;
     for (const [address, copies] of stored) {
       if (!copies.some((copy) => copy.logletId === logletId && copy.localTail > range.from)) continue;
-      const own = (await cluster.digest(address, range)).filter(({ state }) => state === 'exists');
-      const last = own.at(-1)?.to;
-      if (last === undefined) continue;
-      const { records } = await cluster.records.read(address, { logletId, from: last, to: last });
-      newest = Math.max(newest, records[0]?.createdAt ?? Infinity);
+      newest = Math.max(newest, (await readNewestHeld(cluster, address, range))?.createdAt ?? 0);
     }
   }
   return newest;

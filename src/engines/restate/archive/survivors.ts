@@ -1,7 +1,9 @@
 import { largest, sumBy } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { nextToAsk, splitLogletId } from '../../../core/restate/logs/loglets.ts';
+import type { StoredRecord } from '../../../core/restate/logs/records.ts';
 import type { StoredLoglet } from '../../../core/restate/rebuild/setEvidence.ts';
+import { findExtent, type LogExtent } from '../../../core/restate/restore/history.ts';
 import {
   canArchive,
   judgeSurvivingLog,
@@ -18,6 +20,8 @@ import { keepEnd } from './archiver.ts';
 import { RoundReader } from './roundReader.ts';
 
 const DIGESTS_AT_A_TIME = 8;
+/** A log-server scans the whole range of a digest. */
+const COMPARED_RECORDS = 100_000n;
 
 /**
  * Finds the records that the survivors hold beyond the archive's end in each log. A log-server reports them even
@@ -92,25 +96,83 @@ export async function archiveSurvivors(
   const listEnds = () => new Map(writer.history.logs.map(({ logId, next }) => [logId, next]));
   const logs = await surveySurvivors(context.cluster, survivors, listEnds());
   const wanted = logs.filter(canArchive);
+  if (await contradictsArchive(context, survivors, wanted)) return { count: 0, logs, unfinished: wanted };
   const chains = new Map(wanted.map(({ logId, to }) => [logId, endAt(survivors.logs.get(logId) ?? [], to)]));
   const view = { revision: 0, nodes: survivors.nodes, reachable: survivors.reachable, logs: chains };
   const reader = new RoundReader(context);
   let count = 0;
   for (;;) {
     context.signal?.throwIfAborted();
-    const extents = writer.history.logs.filter(({ logId }) => chains.has(logId));
+    const extents = writer.history.logs.filter(({ logId }) => chains.has(logId)).map(withoutLastTime);
     const outcomes = await reader.read(view, extents, async () => true);
     if (outcomes.some(({ kind }) => kind === 'diverged')) break;
     const reads = outcomes.filter((outcome) => outcome.kind === 'read');
     const runs = reads.flatMap(({ run }) => run ?? []);
     if (runs.length === 0 && !reads.some(({ hasMore }) => hasMore)) break;
-    await writer.append(runs, { ...keepEnd(writer.history), logs: reads.map(({ extent }) => extent) });
+    const extended = reads.flatMap(({ run, extent }) => (run === undefined ? [] : extent));
+    await writer.append(runs, { ...keepEnd(writer.history), logs: extended });
     count += sumBy(runs, ({ from, to }) => Number(to - from));
   }
   // Only a later batch can show that the last one is missing.
   if (count > 0) await writer.append([], { logs: [] });
   const ends = listEnds();
   return { count, logs, unfinished: wanted.filter(({ logId, to }) => (ends.get(logId) ?? 1n) < to) };
+}
+
+/**
+ * Two restores of the same volumes have the same segments but different records. A follower tells them apart by the
+ * last archived record, which a survivor may have missed. This compares the newest archived record that one holds.
+ */
+async function contradictsArchive(
+  { cluster, repository }: BackedUpRestate,
+  { nodes, logs, reachable }: Survivors,
+  wanted: readonly SurvivingLog[],
+): Promise<boolean> {
+  const archive = await new RecordArchive(repository, nodes.fingerprint).openNewest();
+  const verdicts = await TaskPool.each(wanted, DIGESTS_AT_A_TIME, async ({ logId, from: next }) => {
+    const extent = archive && findExtent(archive.history, logId);
+    const loglet = logs.get(logId)?.findLast(({ base }) => base < next);
+    if (extent === undefined || loglet?.kind !== 'replicated') return false;
+    const { logletId, base } = loglet;
+    const first = [base, extent.from, next - COMPARED_RECORDS].reduce(largest);
+    if (first >= next) return false;
+    for (const address of reachable.values()) {
+      const held = await readNewestHeld(cluster, address, {
+        logletId,
+        from: first - base + 1n,
+        to: next - base,
+      });
+      if (held === undefined) continue;
+      const lsn = base + held.offset - 1n;
+      const archivedAt =
+        lsn === next - 1n ? extent.last?.createdAt : await archive?.readCreationTime(logId, lsn);
+      if (archivedAt !== undefined && archivedAt !== held.createdAtNs) return true;
+    }
+    return false;
+  });
+  return verdicts.includes(true);
+}
+
+/** Without that time, the reader does not wait for a copy of the last archived record. */
+function withoutLastTime({ last, ...extent }: LogExtent): LogExtent {
+  if (last === undefined) return extent;
+  return { ...extent, last: { segmentIndex: last.segmentIndex, segmentBase: last.segmentBase } };
+}
+
+/** Returns the last record that a node holds in a range of offsets. Throws `PortError` if it does not serve it. */
+export async function readNewestHeld(
+  cluster: BackedUpRestate['cluster'],
+  address: string,
+  range: { readonly logletId: bigint; readonly from: bigint; readonly to: bigint },
+): Promise<StoredRecord | undefined> {
+  const last = (await cluster.digest(address, range)).findLast(({ state }) => state === 'exists')?.to;
+  if (last === undefined) return undefined;
+  const { records } = await cluster.records.read(address, { ...range, from: last, to: last });
+  if (records[0] !== undefined) return records[0];
+  throw new PortError('unavailable', {
+    subject: address,
+    message: 'it lists a record that it does not return',
+  });
 }
 
 /** Throws unless this machine can add to the archive. It writes a batch without records. */

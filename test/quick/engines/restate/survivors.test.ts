@@ -43,6 +43,38 @@ test('a survivor whose log differs from the archive adds nothing, and begins no 
 });
 
 test.each([
+  ['the last archived records', 10],
+  ['every archived record of its loglet', 0],
+])('a survivor that lacks %s adds the records that follow them', async (_, held) => {
+  const setup = new Setup();
+  const { logs } = setup;
+  for (const logId of [0, 1]) {
+    logs.append(logId, held);
+    logs.append(logId, 5, { holders: [1, 2] });
+  }
+  await setup.catchUp();
+  for (const logId of [0, 1]) logs.append(logId, 3);
+  expect(await saveSurvivor(setup)).toMatchObject({ count: 6, unfinished: [] });
+  expect(await setup.archived(0)).toEqual(logs.committed(0));
+});
+
+test.each([
+  ['holds', [1, 2, 3]],
+  ['lacks', [1, 2]],
+])(
+  'a survivor of another run of the same loglet, which %s the last archived LSN, adds nothing',
+  async (_, holders) => {
+    const setup = await Setup.begun();
+    const { logs } = setup;
+    logs.last(0).records.length = 4;
+    logs.append(0, 5);
+    logs.append(0, 1, { holders });
+    for (const logId of [0, 1]) logs.append(logId, 3);
+    expect(await saveSurvivor(setup)).toMatchObject({ count: 0, unfinished: [{ logId: 0 }, { logId: 1 }] });
+  },
+);
+
+test.each([
   ['open', { knowledge: 'restarted', isSealed: false }, { logId: 0, from: 11n, to: 16n }],
   ['sealed, but has no end in a working store', { knowledge: 'current' }, { logId: 0, from: 11n, to: 16n }],
   ['sealed', { knowledge: 'restarted' }, { logId: 0, from: 11n, to: 13n, obstacle: 'sealed' }],
