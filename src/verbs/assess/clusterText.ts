@@ -20,15 +20,21 @@ import { SEVERITY_WORD } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
 import { isRestateRestoring } from './unfinishedRun.ts';
 
+/** With these findings and no logs, neither the partitions nor the backups were examined. */
+const NOT_SERVING = new Set([
+  'SWITCHOVER_UNFINISHED',
+  'CLUSTER_REPLACED',
+  'METASTORE_SPLIT',
+  'METASTORE_STALE',
+]);
+
 /**
  * Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup.
  */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
-  // A standby has no leaders and no backups of its own, and neither has a cluster that it has stopped.
+  // A standby has no leaders and no backups of its own.
   const codes = assessment.findings.map(({ code }) => code);
-  const isStopped =
-    assessment.logs.length === 0 &&
-    (codes.includes('SWITCHOVER_UNFINISHED') || codes.includes('CLUSTER_REPLACED'));
+  const isStopped = assessment.logs.length === 0 && codes.some((code) => NOT_SERVING.has(code));
   if (codes.includes('STANDBY') || isStopped || isRestateRestoring(assessment))
     return ['', ...serversText(assessment)];
   return [

@@ -3,7 +3,7 @@ import { toJson } from '../../../../../src/core/codec/common.ts';
 import { assessmentSchema } from '../../../../../src/core/findings/assessment.ts';
 import type { RegisterSet } from '../../../../../src/core/registerSet.ts';
 import type { NodeEvidence, ReplicaStatus } from '../../../../../src/core/restate/evidence.ts';
-import { CHAINS, NODES } from '../../../../../src/core/restate/values.ts';
+import { CHAINS, NODES, PARTITIONS } from '../../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../../src/engines/assess/restate/assess.ts';
 import { examineRestate } from '../../../../../src/engines/doctor/restate.ts';
 import type {
@@ -11,7 +11,11 @@ import type {
   NodeLocation,
   RestateCluster,
 } from '../../../../../src/engines/restate/cluster.ts';
-import { encodeChains, encodeNodes } from '../../../../../src/engines/restate/format/encode.ts';
+import {
+  encodeChains,
+  encodeNodes,
+  encodePartitionTable,
+} from '../../../../../src/engines/restate/format/encode.ts';
 import { encodeValue } from '../../../../../src/engines/restate/format/flexbuffers.ts';
 import { assertOneRestateCluster } from '../../../../../src/engines/restate/observe/identity.ts';
 import type { Repository } from '../../../../../src/repository/repository.ts';
@@ -336,4 +340,12 @@ test('an etcd learner is reported with the command that promotes it', async () =
   expect(warnings).toEqual(['METASTORE_DEGRADED']);
   expect(finding('METASTORE_DEGRADED')?.message).toContain(promote);
   expect((await doctor()).map(({ detail }) => detail).join(' ')).toContain(promote);
+});
+
+test('an unfinished rebuild is reported without a claim about the backups, which were not examined', async () => {
+  const bytes = encodePartitionTable({ version: 1, partitions: [], replication: REPLICATION });
+  const registers = new Map([...registersOfThree(), [PARTITIONS, { version: 1, bytes }]]);
+  const { assessment, finding } = await assess({ registers });
+  expect(finding('METASTORE_STALE')?.message).toContain('A rebuild has not yet written the chains');
+  expect(assessText(assessment)).not.toMatch(/^Backup/m);
 });
