@@ -1,7 +1,9 @@
+import { ascending } from '../../compare.ts';
+import { containsCommitQuorum } from '../../quorum.ts';
 import { listOf } from '../../text.ts';
-import { splitLogletId } from '../logs/loglets.ts';
+import { membersOf, splitLogletId, writeSystem } from '../logs/loglets.ts';
 import { findHeldLogs, withoutHold } from '../nodes/inspection.ts';
-import { type FoundRegister, newestCopy } from '../sets.ts';
+import { type FoundRegister, hasLogs, newestCopy } from '../sets.ts';
 import {
   CHAINS,
   type Chains,
@@ -10,6 +12,7 @@ import {
   missingFact,
   type Problem,
   type Segment,
+  toServerId,
 } from '../values.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import type { LogletAnswer, LogletShape, RebuiltLog } from './rebuiltLog.ts';
@@ -82,6 +85,11 @@ function rebuildLogs(
   const living = new Set(evidence.observed.flatMap(({ ident }) => ident?.node?.id ?? []));
   const withoutLoglets = listBlankNodes(nodes, evidence).map(({ id }) => id);
   const blank = new Set(withoutLoglets.length < answering.size ? withoutLoglets : []);
+  // A store or a cache with chains shows that the nodes' disks are those with which the cluster ran last.
+  const hasKeptRunning = evidence.sets.some((set) => set.source !== 'backup' && hasLogs(set));
+  const behind = new Set(
+    hasKeptRunning ? [] : listBehind([...answers.values()], answering, { shape, nodes }),
+  );
   const ids = [...(chains?.logs.keys() ?? []), ...answers.keys()];
   return [...new Set(ids)]
     .sort((a, b) => a - b)
@@ -93,6 +101,7 @@ function rebuildLogs(
         nodes,
         answering,
         blank,
+        behind,
         living,
         sequencers,
         records: evidence.records ?? new Map(),
@@ -105,6 +114,26 @@ function rebuildLogs(
       });
       return log === undefined ? [] : [log];
     });
+}
+
+/**
+ * A sequencer sends each record to its whole nodeset. If too few answering nodes have any record of a log's last loglet,
+ * the others were therefore down at that time, or run on older copies of their disks.
+ */
+function listBehind(
+  logs: readonly ReadonlyMap<bigint, readonly LogletAnswer[]>[],
+  answering: ReadonlySet<number>,
+  { shape, nodes }: { readonly shape: LogletShape; readonly nodes: readonly ClusterNode[] },
+): number[] {
+  const system = writeSystem(shape.replication, membersOf(shape.nodeset, nodes));
+  return logs.flatMap((loglets) => {
+    const holders = [...loglets]
+      .sort(([one], [other]) => ascending(one, other))
+      .map(([, given]) => given.filter(({ copy }) => copy.localTail > 1n).map(({ nodeId }) => nodeId))
+      .findLast(({ length }) => length > 0);
+    if (holders === undefined || containsCommitQuorum(system, new Set(holders.map(toServerId)))) return [];
+    return shape.nodeset.filter((id) => answering.has(id) && !holders.includes(id));
+  });
 }
 
 /** Groups the log-servers' answers by log, then by loglet. */

@@ -123,6 +123,38 @@ describe('the end of a log', () => {
     ]);
   });
 
+  describe('with a node unreachable, if only one other node has records of a last loglet,', () => {
+    const stored = new Map([
+      ['http://n1/', [copy(0, 0, 'sealed 9/9'), copy(0, 1, 'open 5/5'), copy(1, 0, 'open 9/9')]],
+      ['http://n3/', [copy(0, 0, 'open 9/9'), copy(1, 0, 'open 4/4')]],
+    ]);
+    const chains = new Map([
+      [0, [FIRST, segment(0, 1, 9n)]],
+      [1, [segment(1, 0, 1n)]],
+    ]);
+
+    test('is unproven in every log, because that disk may be an older copy', () => {
+      const { logs } = rebuilt({ sets: [found('backup', 'backup B', { chains })], stored });
+      const doubt = {
+        weighs: 'unproven',
+        message: expect.stringContaining('n3 is behind'),
+        wouldSettle: [['N2']],
+      };
+      expect(logs.map(({ problems }) => problems)).toMatchObject([[doubt], [doubt]]);
+    });
+
+    test.each(['store', 'cache'])('is proven if the %s shows that the cluster has kept running', (source) => {
+      expect(rebuilt({ sets: [found(source, 'a live source', { chains })], stored }).verdict).toBe('proven');
+    });
+
+    test('is proven once that node answers', () => {
+      const all = new Map([...stored, ['http://n2/', stored.get('http://n1/')]]);
+      expect(rebuilt({ sets: [found('backup', 'backup B', { chains })], stored: all }).verdict).toBe(
+        'proven',
+      );
+    });
+  });
+
   test('is not judged if its segment is of an unknown kind', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], [], [1])).toMatchObject({ last: 'unknown', problems: [] });
   });
