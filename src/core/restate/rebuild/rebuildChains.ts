@@ -1,4 +1,4 @@
-import { ascending } from '../../compare.ts';
+import { ascending, largest } from '../../compare.ts';
 import { containsCommitQuorum } from '../../quorum.ts';
 import { listOf } from '../../text.ts';
 import { membersOf, splitLogletId, writeSystem } from '../logs/loglets.ts';
@@ -116,9 +116,12 @@ function rebuildLogs(
     });
 }
 
+/** Nodes that stop at the same moment differ by the records that were in flight, or that skipped the slowest node. */
+const USUAL_LAG = 64n;
+
 /**
- * A sequencer sends each record to its whole nodeset. If too few answering nodes have any record of a log's last loglet,
- * the others were therefore down at that time, or run on older copies of their disks.
+ * A sequencer sends each record to its whole nodeset. If too few answering nodes reach the end of a log, the others
+ * were therefore down at that time, or run on older copies of their disks.
  */
 function listBehind(
   logs: readonly ReadonlyMap<bigint, readonly LogletAnswer[]>[],
@@ -127,11 +130,14 @@ function listBehind(
 ): number[] {
   const system = writeSystem(shape.replication, membersOf(shape.nodeset, nodes));
   return logs.flatMap((loglets) => {
-    const holders = [...loglets]
+    const last = [...loglets]
       .sort(([one], [other]) => ascending(one, other))
-      .map(([, given]) => given.filter(({ copy }) => copy.localTail > 1n).map(({ nodeId }) => nodeId))
+      .map(([, given]) => given.filter(({ copy }) => copy.localTail > 1n))
       .findLast(({ length }) => length > 0);
-    if (holders === undefined || containsCommitQuorum(system, new Set(holders.map(toServerId)))) return [];
+    if (last === undefined) return [];
+    const end = last.map(({ copy }) => copy.localTail).reduce(largest);
+    const holders = last.filter(({ copy }) => end - copy.localTail <= USUAL_LAG).map(({ nodeId }) => nodeId);
+    if (containsCommitQuorum(system, new Set(holders.map(toServerId)))) return [];
     return shape.nodeset.filter((id) => answering.has(id) && !holders.includes(id));
   });
 }

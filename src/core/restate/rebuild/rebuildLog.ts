@@ -223,7 +223,8 @@ class Walk {
     const report = (reason: string): void =>
       this.#report(
         'unproven',
-        `Log ${logId} may have further records on ${name(silent)}, which cannot be reached${reason}`,
+        `Log ${logId} may have further records on ${name(silent)}, which cannot be reached${reason} ` +
+          'Going on without those records may LOSE acknowledged work.',
         [silent.map(toServerId)],
       );
     if (couldHide(blank))

@@ -28,7 +28,7 @@ export interface LogEvidence {
   readonly answering: ReadonlySet<number>;
   /** Those of them that hold no loglet of any log, although another node does. */
   readonly blank: ReadonlySet<number>;
-  /** Those that have missed the last loglet of some log, which is then on fewer of them than its replication asks. */
+  /** Those that have missed the end of some log, which is then on fewer of them than its replication asks. */
   readonly behind: ReadonlySet<number>;
   /** Nodes that kept running when the registers were lost, and still have them cached. */
   readonly living: ReadonlySet<number>;

@@ -155,6 +155,17 @@ describe('the end of a log', () => {
     });
   });
 
+  test.each([
+    ['a few records', 'proven', 'open 290/290'],
+    ['hundreds of records', 'unproven', 'open 90/90'],
+  ])('with a node unreachable and another one %s behind, is %s', (_, verdict, behind) => {
+    const stored = new Map([
+      ['http://n1/', [copy(0, 0, 'open 300/300')]],
+      ['http://n3/', [copy(0, 0, behind)]],
+    ]);
+    expect(rebuilt({ sets: [found('backup', 'backup B')], stored }).verdict).toBe(verdict);
+  });
+
   test('is not judged if its segment is of an unknown kind', () => {
     expect(rebuiltFrom([UNKNOWN_KIND], [], [1])).toMatchObject({ last: 'unknown', problems: [] });
   });
