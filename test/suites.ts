@@ -1,7 +1,7 @@
 import { readdirSync } from 'node:fs';
 import { choose } from './support/rotation.ts';
 
-/** Each suite has the folder of its name under `test/`. CONTRIBUTING.md describes them. */
+/** Each suite has its folder under `test/`. CONTRIBUTING.md and docs/internals/development.md list them. */
 export const SUITES = [
   'quick',
   'slow',

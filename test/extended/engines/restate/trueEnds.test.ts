@@ -8,7 +8,7 @@ import { recoverAndJudge } from '../../../support/restate/ends/recover.ts';
 import { drawScenario } from '../../../support/restate/ends/scenario.ts';
 import { parseSeeds } from '../../../support/seeds.ts';
 
-// CONTRIBUTING.md describes these variables.
+// docs/internals/development.md describes these variables.
 const { END_SEEDS, END_DISKS, END_KEEP } = process.env;
 
 const histories =
