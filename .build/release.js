@@ -144,13 +144,6 @@ function debianPackage(tree, architecture) {
   for (const part of ['bin', 'lib'])
     cpSync(join(tree, part), join(root, 'usr/lib/vlog-dr', part), { recursive: true });
   cpSync(join(tree, 'share'), join(root, 'usr/share'), { recursive: true });
-  // A site's Prometheus or Helm may read the deployment files from this released path. It is a copy, because
-  // dpkg does not replace a directory with a symbolic link in an upgrade.
-  const installed = join(root, 'usr/lib/vlog-dr/lib/vlog-dr');
-  cpSync(join(installed, 'deploy'), join(installed, 'docs/operations'), {
-    recursive: true,
-    filter: (path) => basename(path) !== 'README.md',
-  });
   put('usr/bin/vlog-dr', '#!/bin/sh\nexec /usr/lib/vlog-dr/bin/vlog-dr "$@"\n');
   chmodSync(join(root, 'usr/bin/vlog-dr'), 0o755);
   for (const [unit, source] of Object.entries(UNITS))

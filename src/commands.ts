@@ -1,5 +1,4 @@
-import type { CommandTable } from './cli/app.ts';
-import { withEarlierCommands } from './compat/commands.ts';
+import type { CommandTable, Handled } from './cli/app.ts';
 import { guide } from './guide/options.ts';
 import { drill, sandbox } from './lab/options.ts';
 import { admit } from './verbs/admit/options.ts';
@@ -134,7 +133,7 @@ declare module './core/commandPaths.ts' {
 }
 
 export const COMMAND_TABLE: CommandTable<App> = {
-  commands: withEarlierCommands(COMMANDS),
+  commands: COMMANDS satisfies readonly Handled<App>[],
   groups: GROUPS,
   tasks: TASKS,
   suggestions: SUGGESTIONS,

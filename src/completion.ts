@@ -35,7 +35,7 @@ export const completionCommand: Command<App, 'completion'> = async (app, [what =
 };
 
 async function textOf(app: App, what: string, kind: string, options: Options): Promise<string> {
-  const commands = app.commandTable.commands.filter(({ hidden }) => !hidden);
+  const { commands } = app.commandTable;
   if (what === 'man') return manPage(commands, app.version);
   if (what === 'names') return (await knownNames(app, kind, options)).map((name) => `${name}\n`).join('');
   const script = Object.hasOwn(SHELLS, what) ? SHELLS[what] : undefined;

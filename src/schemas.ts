@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import type { Command } from './cli/app.ts';
-import { withEarlierSchemas } from './compat/schemas.ts';
 import { configJsonSchema } from './config/schema.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
@@ -107,7 +106,11 @@ const endLogResultDocumentSchema = plannedResult(endLogPlanSchema.shape, {
   result: logTailSchema,
 });
 
-const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
+/**
+ * The schema of every `--json` result by command name, as `vlog-dr schema` lists them. `runs list` is
+ * `runs-list`.
+ */
+export const RESULT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   backup: backupResultSchema,
   'backup-follow': followEventSchema,
   'backups-diff': backupsDiffResultSchema,
@@ -204,12 +207,6 @@ const CURRENT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'standby-switchover': promoteResultSchema,
   verify: z.union([verificationSchema, ackedResultSchema]),
 };
-
-/**
- * The schema of every `--json` result by command name, as `vlog-dr schema` lists them. `runs list` is
- * `runs-list`.
- */
-export const RESULT_SCHEMAS = withEarlierSchemas(CURRENT_SCHEMAS, registersResultSchema);
 
 /** The fields that every document has in addition to its result. */
 export const versionedSchema = z.looseObject({ schemaVersion: z.literal(1) });

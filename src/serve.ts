@@ -108,18 +108,13 @@ export async function serveMetaStore(
   launch: MetaStoreLaunch,
   context: ServerOutput,
 ): ReturnType<App['serveMetaStore']> {
-  const [{ openFileMetaStore }, { startMetaStoreServer }, { addWatchRoute }] = await Promise.all([
+  const [{ openFileMetaStore }, { startMetaStoreServer }] = await Promise.all([
     import('./log/metastore/file.ts'),
     import('./log/metastore/server.ts'),
-    import('./compat/watchRoute.ts'),
   ]);
   const id = launch.clusterId === undefined ? {} : { clusterId: clusterId(launch.clusterId) };
   const store = await openFileMetaStore({ dir: launch.dir, ...id });
-  const server = await startMetaStoreServer({
-    ...toServing(launch, context),
-    store,
-    addEarlierRoutes: (http) => addWatchRoute(http, { store, clock: systemClock }),
-  });
+  const server = await startMetaStoreServer({ ...toServing(launch, context), store });
   return outlivingHangUps({ url: server.url, info: { dir: launch.dir } }, async () => {
     await server.stop();
     await store.close();

@@ -119,20 +119,15 @@ export interface CommandSpec<A = never> {
   readonly args?: string;
   /** One line for lists of commands, in lower case and without a full stop. */
   readonly summary: string;
-  /**
-   * Full sentences that follow the summary in the command's own help. A test requires them unless the command
-   * is hidden.
-   */
+  /** Full sentences that follow the summary in the command's own help. A test requires them. */
   readonly description?: string;
   /** Complete command lines. The same test requires at least one. */
   readonly examples?: readonly string[];
   readonly options?: readonly OptionSpec[];
   /** Divides a long list of options by job or engine. */
   readonly optionGroups?: readonly OptionGroup[];
-  /** Options of earlier releases. They are accepted, but left out of the help, the manual and completions. */
+  /** Options that only vlog-dr itself passes. They are left out of the help, the manual and completions. */
   readonly hiddenOptions?: readonly OptionSpec[];
-  /** Hides the whole command, in the same way as `hiddenOptions`. */
-  readonly hidden?: true;
   /** The command shuts itself down when it is interrupted, so `main` only signals it. */
   readonly endsItself?: true;
   /** The command's `--apply` changes only the repository, so it is not a recovery of servers. */

@@ -140,9 +140,7 @@ function suggestCommand<A>({ suggestions }: CommandTable<A>, words: readonly str
 
 function declare<A>(parent: Command, spec: CommandSpec<A>, found: (invocation: Invocation<A>) => void): void {
   const name = spec.path.split(' ').at(-1) ?? spec.path;
-  const command = parent.command(spec.args === undefined ? name : `${name} ${spec.args}`, {
-    hidden: spec.hidden === true,
-  });
+  const command = parent.command(spec.args === undefined ? name : `${name} ${spec.args}`);
   command.summary(spec.summary).description(describeCommand(spec));
   if (spec.examples !== undefined)
     command.addHelpText('after', ['\nExamples:', ...spec.examples].join('\n  '));

@@ -5,7 +5,6 @@ import type { Frozen } from './codec/common.ts';
 import type { chainIdentitySchema, chainSchema } from './codec/shapes.ts';
 import { compareMoments, sameGeneration } from './generation.ts';
 import type { LogletId, Position, StoreId } from './ids.ts';
-import { LIMITS } from './limits.ts';
 
 /** The value of one log's register in the MetaStore. */
 export type Chain = Frozen<z.infer<typeof chainSchema>>;
@@ -100,19 +99,10 @@ export function trimChain(chain: Chain, trimPoint: Position): Chain {
 /**
  * Drops the segments that lie entirely below the trim point. The last segment is never dropped. An empty
  * segment at the trim point is kept, because its stores are witnesses of its successor.
- *
- * A segment with separate stripes stays while the lineage of the last loglet names it. Releases up to
- * 0.2.0 cannot parse that lineage, and first meet it in the replies to their seal. They cannot parse the
- * segment either, so keeping it makes them fail before they seal a log that they could not continue.
  */
 export function segmentsAfterTrim(segments: readonly Segment[], trimPoint: Position): Segment[] {
-  const lineageStart = segments.length - 1 - LIMITS.lineageLength;
   const first = segments.findIndex(
-    ({ start, end, nodeset }, at) =>
-      end === undefined ||
-      end > trimPoint ||
-      start >= trimPoint ||
-      (at >= lineageStart && nodeset[0]?.stripe !== undefined),
+    ({ start, end }) => end === undefined || end > trimPoint || start >= trimPoint,
   );
   return first < 0 ? [] : segments.slice(first);
 }

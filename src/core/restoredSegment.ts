@@ -30,11 +30,6 @@ export const restoredSegmentSchema = z.strictObject({
    * checks them before it lists them in a manifest.
    */
   objectsRead: digestSchema,
-  /**
-   * Only in plans of release 0.5.0: the number of objects that it did not download, because the store
-   * reported the right digest for them. They are read when the plan is applied.
-   */
-  notDownloaded: z.number().int().min(1).exactOptional(),
   /** The keys of objects that were not used because they are missing or do not match their digest. */
   damaged: z.array(z.string()),
   /** The unreachable members of the nodeset. They may hold the positions in `left`. */

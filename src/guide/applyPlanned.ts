@@ -1,7 +1,6 @@
 import { toArguments } from '../core/consent.ts';
 import { DrError } from '../core/errors.ts';
 import { hasWork } from '../plans/plan.ts';
-import { findPlanUnderApproval, requireApproval } from './approval.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
 import type { RunStep } from './format.ts';
@@ -49,12 +48,11 @@ export async function resumeEarlierRun(context: Context, step: RunStep, item: st
 export async function applyPlanned(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { runner, progress, options } = context;
   const interview = new Interview(context, step, item);
-  for (let isFirst = true; ; isFirst = false) {
+  for (;;) {
     const accepted = progress.consents(step.id, item).flatMap(toArguments);
     const work = { item, command: [...command, ...interview.inputArguments, ...accepted] };
     runner.say(commandText(runner.commandLine(work.command)));
-    const pending = isFirst ? await findPlanUnderApproval(context, step, work) : undefined;
-    const made = pending && isApplicable(pending) ? pending : await tryPlan(context, step, work, interview);
+    const made = await tryPlan(context, step, work, interview);
     if (made === undefined) continue;
     const { consents, inputs } = interview.listOpen(made.requirements);
     const missing = [...inputs.map(({ flag }) => flag), ...consents];
@@ -65,7 +63,7 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
     // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
     await interview.askConsents(consents);
     if (consents.length > 0) continue;
-    const confirm = confirmFor(context, step, item, made);
+    const confirm = confirmFor(context, step, item);
     runner.say(commandText(runner.commandLine(['apply', made.file])));
     const isApplied = await unlessOutOfDate(context, step, work, () => runner.apply(made.file, confirm));
     if (isApplied && !made.requirements.isPartial) return;
@@ -142,9 +140,8 @@ function isApplicable({ plan, requirements }: Planned): boolean {
 }
 
 /** The usual confirmation prompt, together with the playbook's explanation of the step. */
-function confirmFor(context: Context, step: RunStep, item: string, made: Planned): Confirm {
+function confirmFor(context: Context, step: RunStep, item: string): Confirm {
   return async ({ message, word }) => {
-    await requireApproval(context, step, item, made);
     if (context.options.yes) return true;
     const explanation = stepExplained(step);
     await ask(context, { step: step.id, item, question: 'apply', kind: 'typed', message, word, explanation });

@@ -21,8 +21,6 @@ interface Question extends Omit<GuidedQuestion, 'flag' | 'canGoBack'> {
   readonly item?: string;
   /** The current value of each choice that had another one earlier. */
   readonly renamed?: ReadonlyMap<string, string>;
-  /** Set if messages must not reveal the expected word. They show this description instead. */
-  readonly secret?: string;
   /** For `typed`: a second word that is accepted, and that means no. */
   readonly declineWord?: string;
   /**
@@ -110,8 +108,8 @@ function describeChoices({ choices = [] }: Question): string {
     .join('');
 }
 
-function takes({ kind, choices, word, secret }: Question): string {
-  if (kind === 'typed') return secret ?? `"${word}"`;
+function takes({ kind, choices, word }: Question): string {
+  if (kind === 'typed') return `"${word}"`;
   if (choices === undefined) return 'a text';
   return choices.length === 0 ? 'nothing now' : choices.map((choice) => choice.value).join(' or ');
 }

@@ -58,8 +58,8 @@ function describeUnmet({ finding, ...rest }: Condition, { assessment }: Conditio
 }
 
 /**
- * Returns the findings that a condition's codes select. Playbooks written for earlier releases expect
- * `METASTORE_LOST` whenever Restate's metadata cannot be read, and `METASTORE_UNREACHABLE` only for etcd.
+ * Returns the findings that a condition's codes select. On Restate, `METASTORE_LOST` also selects a store that cannot
+ * be reached, and `METASTORE_UNREACHABLE` selects only etcd.
  */
 export function selectFindings(codes: readonly string[], assessment: Assessment): Assessment['findings'] {
   const { cluster, metaStore, findings } = assessment;

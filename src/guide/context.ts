@@ -19,8 +19,6 @@ export interface PlaybookOptions {
   readonly isVerbose?: boolean;
   /** Clients could work when the run began, so the return of service is not announced. */
   readonly wasServing?: boolean;
-  /** A second person must approve every plan. A resumed run inherits this from its start. */
-  readonly twoPerson?: boolean;
 }
 
 /** The context that every step receives. */

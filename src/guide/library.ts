@@ -98,10 +98,8 @@ const NOT_GIVEN = [
  * Validates commands with commander itself, so that a playbook accepts exactly what the command line accepts.
  */
 export function playbookCommands(table: CommandTable<App>): Commands {
-  const takes: Commands['takes'] = (command, flag) => {
-    const { options = [], hiddenOptions = [] } = findSpec(table, command) ?? {};
-    return [...options, ...hiddenOptions].some(([flags]) => flags.split(' ')[0] === flag);
-  };
+  const takes: Commands['takes'] = (command, flag) =>
+    (findSpec(table, command)?.options ?? []).some(([flags]) => flags.split(' ')[0] === flag);
   const plans: Commands['plans'] = (command) => takes(command, '--plan-out');
   const findProblem: Commands['findProblem'] = (command) => {
     const spec = findSpec(table, command);

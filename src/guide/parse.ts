@@ -6,7 +6,6 @@ import { RISK_KINDS } from '../core/consent.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import { ADDRESS_NAMES, answersIn, codesIn } from './conditions.ts';
-import { upgradePlaybook } from './earlierPlaybooks.ts';
 import { type Condition, type Playbook, playbookSchema, type RunStep, type Step } from './format.ts';
 import { type AnswersFile, answersFileSchema } from './progress.ts';
 
@@ -21,7 +20,7 @@ export type Parsed =
 export function parsePlaybook(text: string, commands: Commands): Parsed {
   const shaped = shapedAs(playbookSchema, text);
   if ('problems' in shaped) return shaped;
-  const playbook = upgradePlaybook(shaped.value);
+  const playbook = shaped.value;
   const problems = ruleProblems(playbook, commands);
   return problems.length > 0 ? { problems } : { playbook, problems: [] };
 }
@@ -96,7 +95,7 @@ const PHASES = ['activation', 'recovery', 'reconstitution'];
  * Checks the rules that a schema cannot express: every reference resolves, and no step changes anything
  * without asking.
  */
-function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
+export function ruleProblems(playbook: Playbook, commands: Commands): ConfigProblem[] {
   const problems: ConfigProblem[] = [];
   const say: AddProblem = (path, expected, received) => problems.push({ path, expected, received });
   const known = new Map<string, Step>();
@@ -149,8 +148,7 @@ function stepProblems(path: string, step: Step, before: Step | undefined, contex
   }
 }
 
-/** Earlier releases could not ask for `--accept-running`, so users' playbooks may pass it themselves. */
-const FORBIDDEN_FLAGS = RISK_KINDS.filter((kind) => kind !== 'accept-running').map((kind) => `--${kind}`);
+const FORBIDDEN_FLAGS = RISK_KINDS.map((kind) => `--${kind}`);
 
 function runProblems(path: string, step: RunStep, context: StepScope): void {
   const { known, commands, say } = context;

@@ -10,7 +10,7 @@ export type AnswerValue = string | readonly string[];
 /** One thing that happened in a run of a playbook: the result of one step of its journal. */
 export const playbookEventSchema = z.discriminatedUnion('type', [
   /**
-   * `question` is empty for the step's own question. Otherwise it is `apply`, `approval`, the flag of a
+   * `question` is empty for the step's own question. Otherwise it is `apply`, the flag of a
    * consent or the name of an input.
    */
   z.strictObject({
@@ -83,7 +83,6 @@ export function stepEvents<Type extends Exclude<PlaybookEvent['type'], 'back'>>(
 export const playbookRunSchema = z.strictObject({
   schemaVersion: z.literal(1),
   playbook: playbookSchema,
-  options: z.strictObject({ twoPerson: z.boolean() }).exactOptional(),
 });
 export type PlaybookRun = Frozen<z.infer<typeof playbookRunSchema>>;
 

@@ -31,7 +31,7 @@ export function playbookReport(story: PlaybookStory): string {
   );
 }
 
-export function describeRunHead({ cluster, at, by }: RunHead, records: readonly JournalRecord[]): string[] {
+function describeRunHead({ cluster, at, by }: RunHead, records: readonly JournalRecord[]): string[] {
   return [
     `Cluster: ${cluster.name} (${cluster.id})`,
     `Started: ${momentText(at)}${by === undefined ? '' : `, by ${by}`}`,

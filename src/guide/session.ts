@@ -1,7 +1,7 @@
 import { clusterIdIn } from '../config/config.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, refusal } from '../core/errors.ts';
 import type { JournalRecord } from '../runs/journal.ts';
 import type { OpenRun } from '../runs/store.ts';
 import type { App } from '../verbs/app.ts';
@@ -9,8 +9,8 @@ import { hasBegun } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';
 import { type Context, gatherInput, Navigation } from './context.ts';
-import { upgradePlaybook } from './earlierPlaybooks.ts';
 import type { Step } from './format.ts';
+import { type Commands, ruleProblems } from './parse.ts';
 import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
 import { manual, run, type StepEnd } from './run.ts';
 import { describeServiceBack } from './states.ts';
@@ -26,11 +26,7 @@ export async function beginPlaybook(app: App, session: Session): Promise<Ended> 
     return walk({ ...session, progress, record: async (_, make) => progress.add(await make()) });
   }
   const config = await app.anyConfig();
-  const saved: PlaybookRun = {
-    schemaVersion: 1,
-    playbook,
-    ...(options.twoPerson && { options: { twoPerson: true } }),
-  };
+  const saved: PlaybookRun = { schemaVersion: 1, playbook };
   const cluster = { id: clusterIdIn(config) ?? 'unknown', name: config.cluster.name };
   const run = await app
     .playbookRuns(config)
@@ -38,14 +34,31 @@ export async function beginPlaybook(app: App, session: Session): Promise<Ended> 
   return walkJournaled(app, session, run, []);
 }
 
-/** The playbook and the options that a run was begun with. Throws `E_BAD_JOURNAL` or `E_UNKNOWN_VERSION`. */
+/** The playbook that a run was begun with, by any release. Throws `E_BAD_JOURNAL` or `E_UNKNOWN_VERSION`. */
 export function loadRun(runId: string, planJson: string): PlaybookRun {
-  const saved = decodeJson(playbookRunSchema, planJson);
-  if (saved.ok) return { ...saved.value, playbook: upgradePlaybook(saved.value.playbook) };
+  const saved = decodeJson(playbookRunSchema.loose(), planJson);
+  if (saved.ok) return saved.value;
   throw new DrError(saved.isUnknownVersion ? 'E_UNKNOWN_VERSION' : 'E_BAD_JOURNAL', {
     message:
       `Cannot read the saved playbook of run ${runId}: ` +
       `${saved.problem} The steps that were applied stay applied; nothing was changed now.`,
+    context: { runId },
+  });
+}
+
+/**
+ * Like `loadRun`, but refuses a run that this release would not continue as it was begun. It would ignore a saved
+ * option, and would skip a step whose condition names an unknown finding.
+ */
+export function loadRunToResume(runId: string, planJson: string, commands: Commands): PlaybookRun {
+  const saved = loadRun(runId, planJson);
+  if (playbookRunSchema.safeParse(saved).success && ruleProblems(saved.playbook, commands).length === 0)
+    return saved;
+  throw refusal('E_UNKNOWN_VERSION', {
+    message:
+      `Run ${runId} was begun by another version of vlog-dr, and uses an option, a command or a finding that this ` +
+      'version does not have. Its completed steps remain in effect.',
+    hint: 'Finish it with that version, or run `vlog-dr guide`, which starts from the present state of the cluster.',
     context: { runId },
   });
 }

@@ -10,10 +10,11 @@ import { assertFits, NO_ANSWERS } from './choose.ts';
 import { holds } from './conditions.ts';
 import type { Context } from './context.ts';
 import type { Playbook, Step } from './format.ts';
+import { playbookCommands } from './library.ts';
 import { parseAnswers } from './parse.ts';
 import { type PlaybookEvent, stepEvents } from './progress.ts';
 import type { PlaybookRunResult } from './results.ts';
-import { beginPlaybook, type Ended, loadRun, walkJournaled } from './session.ts';
+import { beginPlaybook, type Ended, loadRunToResume, walkJournaled } from './session.ts';
 import { describeServiceBack } from './states.ts';
 import { concludedText, introText, shortIntroText } from './text.ts';
 
@@ -29,10 +30,10 @@ export async function startPlaybook(
   const assessment = await runner.observe();
   assertFits(playbook, assessment, playbooks);
   const wasServing = describeServiceBack(assessment) !== undefined;
-  const [dryRun, twoPerson] = [options.flag('dryRun'), options.flag('twoPerson')];
+  const dryRun = options.flag('dryRun');
   const { isVerbose } = app.out;
   runner.say(isVerbose || dryRun ? introText(playbook) : shortIntroText(playbook));
-  const request = { answers, yes: app.flags.yes, dryRun, twoPerson, isVerbose, wasServing };
+  const request = { answers, yes: app.flags.yes, dryRun, isVerbose, wasServing };
   const result = await beginPlaybook(app, { runner, playbook, playbooks, options: request });
   return conclude(app, { runner, playbooks }, playbook, result, wasServing);
 }
@@ -45,9 +46,9 @@ export async function continuePlaybook(
 ): Promise<ExitCode> {
   const store = app.playbookRuns(await app.anyConfig());
   const { planJson } = await store.show(runId);
-  const { playbook, options: begunWith } = loadRun(runId, planJson);
+  const { playbook } = loadRunToResume(runId, planJson, playbookCommands(app.commandTable));
   const answers = await answersFor(app, options, playbook);
-  const request = { answers, yes: app.flags.yes, ...begunWith, dryRun: false, isVerbose: app.out.isVerbose };
+  const request = { answers, yes: app.flags.yes, dryRun: false, isVerbose: app.out.isVerbose };
   const { records } = await store.show(runId);
   const session = { runner, playbook, playbooks, options: request };
   const result = await walkJournaled(app, session, await store.resume(runId), records);

@@ -14,13 +14,8 @@ import type { Plan } from './plan.ts';
 export interface SavedPlan<P extends Plan = Plan> {
   readonly plan: P;
   readonly evidence: EvidenceOptions;
-  /** The MetaStore that the plan was made for. Releases up to 0.4.0 did not save it. */
-  readonly targetMetaStore?: string;
-  /**
-   * Present if an earlier release wrote the plan. Its digests only match the original `text`, so a run stores
-   * that.
-   */
-  readonly earlier?: UpgradedPlan & { readonly text: string };
+  /** The MetaStore that the plan was made for. */
+  readonly targetMetaStore: string;
 }
 
 const trailerSchema = z.looseObject({
@@ -30,11 +25,11 @@ const trailerSchema = z.looseObject({
 });
 
 export function encodePlanFile(saved: SavedPlan): string {
-  return saved.earlier?.text ?? `${toJson(planFile(saved), 2)}\n`;
+  return `${toJson(planFile(saved), 2)}\n`;
 }
 
 function planFile({ plan, evidence, targetMetaStore }: SavedPlan) {
-  const file = { ...plan, evidence, ...omitUndefined({ targetMetaStore }) };
+  const file = { ...plan, evidence, targetMetaStore };
   return { ...file, fileDigest: digestOf(file) };
 }
 
@@ -56,41 +51,36 @@ async function* inPieces(file: object): AsyncGenerator<string> {
 }
 
 /**
- * Accepts only an unchanged file from this release or an earlier one, so that nothing is applied without
- * having been reviewed. Throws `E_BAD_PLAN`, or `E_UNKNOWN_VERSION` for an intact plan from a newer release.
+ * Accepts only an unchanged file, so that nothing is applied without having been reviewed. Throws `E_BAD_PLAN`, or
+ * `E_UNKNOWN_VERSION` for an intact plan in the format of another release.
  */
 export function decodeSavedPlan<P extends Plan>(
   schema: z.ZodType<P>,
   name: string,
   text: string,
-  upgradePlan?: (stored: Record<string, unknown>) => UpgradedPlan | undefined,
 ): SavedPlan<P> {
   const context = { file: name };
   const badPlan = (problem: string) =>
     refusal('E_BAD_PLAN', { message: `${name} is not a plan that can be applied. ${problem}`, context });
-  const newerPlan = () =>
+  const otherVersion = () =>
     refusal('E_UNKNOWN_VERSION', {
-      message: `${name} was written by a newer version of vlog-dr.`,
-      hint: 'Use the version that made the plan, or plan again with this one.',
+      message: `${name} was written by a release before 0.8.0, or by a newer version of vlog-dr.`,
+      hint: 'Plan again with this version. If the plan was applied in part, run `vlog-dr assess` to see what remains.',
       context,
     });
   if (text === '') throw badPlan('It is empty, or too large to read. Plan again.');
   const outer = decodeJson(trailerSchema, text);
-  if (!outer.ok) throw outer.isUnknownVersion ? newerPlan() : badPlan(outer.problem);
+  if (!outer.ok) throw outer.isUnknownVersion ? otherVersion() : badPlan(outer.problem);
   const { evidence, targetMetaStore, fileDigest, ...stored } = outer.value;
-  const trailer = { evidence, ...omitUndefined({ targetMetaStore }) };
-  const upgraded = upgradePlan?.(stored);
-  const plan = schema.safeParse(upgraded?.plan ?? stored);
-  const isIntact = matchesDigests(stored, trailer, fileDigest);
-  if (!plan.success) {
-    if (isIntact || hasLaterVersion(stored)) throw newerPlan();
-    throw badPlan(firstProblem(plan.error));
-  }
+  const plan = schema.safeParse(stored);
+  const isIntact = matchesDigests(stored, { evidence, ...omitUndefined({ targetMetaStore }) }, fileDigest);
+  if (!plan.success)
+    throw isIntact || hasLaterVersion(stored) ? otherVersion() : badPlan(firstProblem(plan.error));
   if (!isIntact) throw badPlan('It does not match its own digest, so it was modified after it was saved.');
-  return { plan: plan.data, ...trailer, ...(upgraded && { earlier: { ...upgraded, text } }) };
+  if (targetMetaStore === undefined) throw otherVersion();
+  return { plan: plan.data, evidence, targetMetaStore };
 }
 
-/** The digests cover the plan as it was stored, before any conversion. */
 function matchesDigests(stored: Record<string, unknown>, trailer: object, fileDigest: string): boolean {
   const { planId, ...body } = stored;
   try {
@@ -99,10 +89,4 @@ function matchesDigests(stored: Record<string, unknown>, trailer: object, fileDi
     // A value without a canonical form, such as a fraction, cannot have been written by any release.
     return false;
   }
-}
-
-export interface UpgradedPlan {
-  readonly plan: Readonly<Record<string, unknown>>;
-  /** Why the plan can be shown but must not be applied, and the command that replaces it. */
-  readonly obsolete?: { readonly reason: string; readonly command: string };
 }

@@ -29,7 +29,7 @@ export interface PlanTarget {
   /** Throws if the running cluster is in a state in which a plan of this kind must not change it. */
   assertChangeable(saved: SavedPlan): Promise<void>;
   /** Opens the context of `PlanKind.apply`. After `assertOwns`, it is the context that the kind expects. */
-  openContext(saved: SavedPlan, run: OpenRun): Promise<unknown>;
+  openContext(evidence: EvidenceOptions, run: OpenRun): Promise<unknown>;
 }
 
 /** The part of the application that the flow needs. */
@@ -195,11 +195,17 @@ function print(app: Cli, { document, text, next, exit }: PlanOutcome): ExitCode 
   return exit;
 }
 
+interface RunRequest<P extends Plan>
+  extends Pick<SavedPlan<P>, 'plan' | 'evidence'>,
+    Pick<RunHead, 'consent'> {
+  readonly begun?: string | undefined;
+}
+
 /** Applies a plan that the operator has consented to. It continues the run `begun`, or starts a new one. */
 export async function runPlan<P extends Plan, Connection>(
   app: PlanApp<Connection>,
   connection: NoInfer<Connection>,
-  { consent, begun, ...saved }: SavedPlan<P> & Pick<RunHead, 'consent'> & { begun?: string | undefined },
+  { consent, begun, ...saved }: RunRequest<P>,
   kind: PlanKind<P, never>,
 ): Promise<PlanOutcome> {
   const target = app.planTarget(connection);
@@ -227,7 +233,7 @@ export async function runPlan<P extends Plan, Connection>(
   let earlier: readonly StepReport[] = [];
   try {
     if (begun !== undefined) earlier = listSteps((await runs.show(begun)).records);
-    applied = await kind.apply(saved.plan, (await target.openContext(saved, run)) as never);
+    applied = await kind.apply(saved.plan, (await target.openContext(saved.evidence, run)) as never);
     outcome = 'done';
   } catch (error) {
     const failure = explainFailure(error, { ...run, steps: kind.steps(saved.plan).steps, earlier });
@@ -261,26 +267,19 @@ function textAfter(
   };
 }
 
-/** Prints a plan that is about to be run. Throws if it is for another cluster, or obsolete. */
+/** Prints a plan that is about to be run. Throws if it is for another cluster. */
 function showPlan<P extends Plan>(
   app: Cli,
   target: PlanTarget,
-  { plan, evidence, targetMetaStore, earlier, begun }: SavedPlan<P> & { readonly begun?: string },
+  { plan, evidence, targetMetaStore, begun }: SavedPlan<P> & { readonly begun?: string },
   kind: PlanKind<P, never>,
 ): void {
   target.assertOwns(plan, begun !== undefined);
   const metaStore = target.nameMetaStore(evidence);
   app.reporter.text(reviewText(kind, plan, { ...target, metaStore }, app.out));
   // Another machine may know the same MetaStore by another address, so this is not refused.
-  if (targetMetaStore !== undefined && targetMetaStore !== metaStore)
+  if (targetMetaStore !== metaStore)
     app.reporter.warn(
       `The plan was made for the MetaStore ${targetMetaStore}, but will write to ${metaStore}.`,
     );
-  if (earlier?.obsolete === undefined) return;
-  const { reason, command } = earlier.obsolete;
-  throw refusal('E_PLAN_OUT_OF_DATE', {
-    message: `An earlier release made this plan, and it is no longer safe to apply. ${reason}`,
-    hint: `Plan again with \`${command}\`.`,
-    context: { planId: plan.planId },
-  });
 }

@@ -35,38 +35,6 @@ export async function ensureRepositoryIdentity(
   return created.outcome === 'created' ? repositoryId : identityIn(repository, decodeIdentity(created.bytes));
 }
 
-/**
- * Releases up to 0.5.0 cannot read compressed entries, so only a new repository compresses them by default.
- * Those releases also reject an identity with an unknown field. A new repository is therefore marked by the
- * version of its UUID: 8, which is reserved for custom uses, instead of 4.
- */
-const COMPRESSING_VERSION = '8';
-const UUID_VERSION_INDEX = 14;
-
-/** Like `ensureRepositoryIdentity`, but derives the id from a random UUID, and marks a new repository. */
-export async function initializeRepository(
-  repository: Repository,
-  { uuid, now }: { uuid: string; now: number },
-): Promise<string> {
-  const held = await repositoryIdentity(repository);
-  if (held !== undefined) return held;
-  const marked = uuid.slice(0, UUID_VERSION_INDEX) + COMPRESSING_VERSION + uuid.slice(UUID_VERSION_INDEX + 1);
-  // A repository that has only lost its identity may still have readers of earlier releases.
-  const repositoryId = (await hasClusters(repository)) ? uuid : marked;
-  return await ensureRepositoryIdentity(repository, { repositoryId, now });
-}
-
-async function hasClusters(repository: Repository): Promise<boolean> {
-  for await (const _ of repository.list(CLUSTERS_PREFIX)) return true;
-  return false;
-}
-
-/** Returns `undefined` while the repository's identity is missing or damaged. */
-export async function compressesByDefault(repository: Repository): Promise<boolean | undefined> {
-  const found = await readObject(repository, REPOSITORY_KEY, decodeIdentity);
-  return found?.ok ? found.value.repositoryId[UUID_VERSION_INDEX] === COMPRESSING_VERSION : undefined;
-}
-
 export function decodeIdentity(bytes: Uint8Array) {
   return decodeSigned(repositoryIdentitySchema, bytes);
 }

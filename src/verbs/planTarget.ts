@@ -23,7 +23,6 @@ import type { Plan } from '../plans/plan.ts';
 import { handOverRuns } from '../runs/directory.ts';
 import type { Journal } from '../runs/journal.ts';
 import type { RunStore } from '../runs/store.ts';
-import { journalFor } from './earlierPlans.ts';
 import { openEvidence } from './openEvidence.ts';
 import { isRestatePlan } from './restatePlanHead.ts';
 
@@ -88,11 +87,7 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
         assertTargetAgrees(drivers, connection, saved),
       ]);
     },
-    openContext: async (saved, run) =>
-      await openRun(drivers, connection, saved.evidence, {
-        runs,
-        journal: await journalFor(runs, saved, run),
-      }),
+    openContext: (evidence, { journal }) => openRun(drivers, connection, evidence, { runs, journal }),
   };
 }
 

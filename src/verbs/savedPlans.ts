@@ -6,7 +6,6 @@ import type { PlanKind } from '../plans/flow.ts';
 import { plannedResult } from '../plans/plan.ts';
 import { admitPlanSchema } from './admit/draft.ts';
 import type { App } from './app.ts';
-import { upgradePlan } from './earlierPlans.ts';
 import { emptyNodesPlanSchema } from './empty-nodes/draft.ts';
 import { fencePlanSchema } from './fence/draft.ts';
 import { forceNewClusterPlanSchema } from './force-new-cluster/schema.ts';
@@ -77,7 +76,7 @@ export const PLAN_KINDS: readonly AnyPlan['kind'][] = anyPlanSchema.options.map(
 
 /** Reads a saved plan of any kind. */
 export function decodePlanFile(name: string, text: string): SavedPlan<AnyPlan> {
-  return decodeSavedPlan(anyPlanSchema, name, text, upgradePlan);
+  return decodeSavedPlan(anyPlanSchema, name, text);
 }
 
 /** Every kind of plan, loaded on demand. `apply FILE` and `runs resume` do not know the kind in advance. */

@@ -32,9 +32,7 @@ export class FollowerProcess {
         this.failure = said.error.code;
         this.stderr += line;
       }
-      // For programs written against the first release, a Restate follower repeats each `registers` event as
-      // `set`.
-      if (said.error === undefined && said.event !== 'set') this.events.push(followEventSchema.parse(said));
+      if (said.error === undefined) this.events.push(followEventSchema.parse(said));
       this.#changed();
     });
     this.ended = new Promise((resolve) => this.#child.on('close', resolve));

@@ -21,10 +21,7 @@ export const repositorySchema = z.strictObject({
   compression: z
     .boolean()
     .exactOptional()
-    .describe(
-      'Whether to compress the entries of a native log. Releases up to 0.5.0 cannot read compressed entries. ' +
-        'Default: true, unless such a release created the repository.',
-    ),
+    .describe('Whether to compress the entries of a native log. Default: true.'),
   endpoint: url
     .exactOptional()
     .describe(

@@ -26,8 +26,6 @@ import { encodeShortHistory, SHORT_HISTORIES_PATH } from './shortHistories.ts';
 interface MetaStoreServerOptions extends Serving {
   /** The MetaStore to serve. The caller owns it, so `stop` does not close it. */
   readonly store: MetaStore;
-  /** Adds routes that only clients of earlier releases use. */
-  readonly addEarlierRoutes?: (server: HttpServer) => void;
 }
 
 export interface MetaStoreServer {
@@ -52,7 +50,6 @@ export async function startMetaStoreServer(options: MetaStoreServerOptions): Pro
     failureReply,
   });
   addRoutes(server, options.store);
-  options.addEarlierRoutes?.(server);
   return { url: await server.listen(), stop: () => server.close() };
 }
 

@@ -18,32 +18,38 @@ const survivorSchema = z.strictObject({
 });
 
 /** `force-new-cluster`: the plan to replace a MetaStore that has lost its majority. */
-export const forceNewClusterPlanSchema = z.strictObject({
-  ...planHead,
-  kind: z.literal('force-new-cluster'),
-  engine: z.enum(['etcd', 'zookeeper', 'file']),
-  /**
-   * The starting point for the registers: a survivor's copy, an empty store, or the members that are already
-   * serving.
-   */
-  start: z.enum(['survivor', 'empty', 'running']),
-  hands: z.enum(['tool', 'operator']),
-  members: z.array(plannedMemberSchema),
-  survivors: z.array(survivorSchema),
-  /** The logs for which the chosen survivor is behind the other evidence. */
-  stale: z.array(
-    z.strictObject({ logId: logIdSchema, knew: versionSchema.nullable(), segmentsUnknown: z.number().int() }),
-  ),
-  token: z.string(),
-  ...placementShape,
-  /**
-   * The members' locations, and the failures that would cost the majority. Absent for a MetaStore without
-   * members.
-   */
-  placement: memberPlacementSchema.exactOptional(),
-  /** The chains, their generation and their proof, as `rebuild-metastore` plans them. */
-  rebuild: planSchema,
-});
+export const forceNewClusterPlanSchema = z
+  .strictObject({
+    ...planHead,
+    kind: z.literal('force-new-cluster'),
+    engine: z.enum(['etcd', 'zookeeper', 'file']),
+    /**
+     * The starting point for the registers: a survivor's copy, an empty store, or the members that are already
+     * serving.
+     */
+    start: z.enum(['survivor', 'empty', 'running']),
+    hands: z.enum(['tool', 'operator']),
+    members: z.array(plannedMemberSchema),
+    survivors: z.array(survivorSchema),
+    /** The logs for which the chosen survivor is behind the other evidence. */
+    stale: z.array(
+      z.strictObject({
+        logId: logIdSchema,
+        knew: versionSchema.nullable(),
+        segmentsUnknown: z.number().int(),
+      }),
+    ),
+    token: z.string(),
+    ...placementShape,
+    /**
+     * The members' locations, and the failures that would cost the majority. Absent for a MetaStore without
+     * members.
+     */
+    placement: memberPlacementSchema.exactOptional(),
+    /** The chains, their generation and their proof, as `rebuild-metastore` plans them. */
+    rebuild: planSchema,
+  })
+  .refine(({ engine, hostStates }) => engine === 'file' || hostStates !== undefined);
 
 export type ForceNewClusterPlan = Frozen<z.infer<typeof forceNewClusterPlanSchema>>;
 export type PlannedSurvivor = ForceNewClusterPlan['survivors'][number];

@@ -1,7 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { usageError } from '../../core/errors.ts';
 import type { App } from '../app.ts';
-import { reportUnusedFlags } from './flags.ts';
+import { refuseUnusedFlags } from './flags.ts';
 import { initFromRepository } from './fromRepository.ts';
 import { initFromServer, initNew } from './native.ts';
 import { initKubernetes, initRestate } from './restate.ts';
@@ -14,12 +14,12 @@ export const initCommand: Command<App, 'init'> = async (app, _, options) => {
     if (isNew || driver === 'native')
       throw usageError('--kubernetes applies only to an existing Restate cluster.');
     if (isRecovery) throw usageError('--from-repository cannot be combined with --kubernetes.');
-    reportUnusedFlags(app, options, 'kubernetes');
+    refuseUnusedFlags(options, 'kubernetes');
     return await initKubernetes(app, options);
   }
   if (isNew && driver === 'restate') throw usageError('--new applies only to native clusters.');
   if (isRecovery) return await initFromRepository(app, options, isNew ? 'native' : driver);
   const mode = isNew ? 'new' : (driver ?? 'native');
-  reportUnusedFlags(app, options, mode);
+  refuseUnusedFlags(options, mode);
   return await { new: initNew, native: initFromServer, restate: initRestate }[mode](app, options);
 };

@@ -39,23 +39,10 @@ const APPLIES: readonly (readonly [OptionName<'init'>, modes: readonly InitMode[
   ['repoIdentity', RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
 ];
 
-/**
- * The modes in which earlier releases accepted a flag and ignored it. Scripts that pass it there must keep
- * working.
- */
-function wasIgnored(name: string, mode: InitMode): boolean {
-  if (name === 'address') return mode === 'recover native';
-  if (name === 'clusterId') return mode !== 'new';
-  return ['etcd', 'server', 'metastore', 'tokenFile', 'repository', 'repoKey', 'repoIdentity'].includes(name);
-}
-
-/** Refuses or warns of every flag that has no effect in this mode, so that no flag is dropped silently. */
-export function reportUnusedFlags({ reporter }: Cli, options: Options<'init'>, mode: InitMode): void {
-  for (const [name, modes, otherwise] of APPLIES) {
-    if (!options.has(name) || modes.includes(mode)) continue;
-    if (!wasIgnored(name, mode)) throw usageError(`${toFlag(name)} ${otherwise}.`);
-    reporter.warn(`${toFlag(name)} has no effect: it ${otherwise}.`);
-  }
+/** Refuses every flag that has no effect in this mode, so that no flag is dropped silently. */
+export function refuseUnusedFlags(options: Options<'init'>, mode: InitMode): void {
+  for (const [name, modes, otherwise] of APPLIES)
+    if (options.has(name) && !modes.includes(mode)) throw usageError(`${toFlag(name)} ${otherwise}.`);
 }
 
 /**

@@ -20,7 +20,7 @@ import { findSuccession } from '../../repository/restate/succession.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import type { App } from '../app.ts';
 import { selectHistory } from '../selectHistory.ts';
-import { reportUnusedFlags } from './flags.ts';
+import { refuseUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
 import { listNodes } from './restate.ts';
 import { completeConfig, outputFile } from './write.ts';
@@ -37,7 +37,7 @@ export async function initFromRepository(
   const file = outputFile(app, options);
   const found = await findStoredCluster(app, options, driver);
   const { cluster: stored } = found;
-  reportUnusedFlags(app, options, `recover ${stored.driver}`);
+  refuseUnusedFlags(options, `recover ${stored.driver}`);
   const saved = stored.saved?.text ?? (await draftFromBackup(app, options, found));
   const edits = listOf<ConfigEdit>(
     // A restore saves the configuration before it has written the new fingerprint into it.
@@ -150,13 +150,9 @@ async function findStoredCluster(
   for (const config of [access, versioned]) {
     const repository = keyless(await app.openRepository({ ...config, isReadOnly: true }));
     const backups = new SetBackups({ repository, clock: app.clock, writtenBy: `vlog-dr ${app.version}` });
-    const wanted = options.text('name');
-    const all = await listClusters(backups, id, wanted);
+    const name = options.text('name');
+    const all = await listClusters(backups, id, name);
     if (all.length === 0) continue;
-    // Earlier releases ignored `--name`, so a name that matches no cluster is not an error.
-    const name = all.find((cluster) => cluster.name === wanted)?.name;
-    if (name !== wanted)
-      app.reporter.warn(`--name has no effect, because the repository holds no cluster named ${wanted}.`);
     const cluster = await choose(app, repository, all, { driver, id, name });
     const current =
       cluster.driver === 'restate'

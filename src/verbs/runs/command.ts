@@ -57,28 +57,21 @@ export const runsShowCommand: Command<App> = async (app, [runId = '']) => {
   return EXIT.done;
 };
 
-/**
- * Returns the error text if the plan cannot be decoded, because a journal is still useful if another version
- * of this tool wrote its plan.
- */
-export async function describeRunPlan({ out }: App, runId: string, planJson: string): Promise<string> {
+/** A plan that this version cannot decode is shown as it was stored. */
+async function describeRunPlan({ out }: App, runId: string, planJson: string): Promise<string> {
   try {
     return await describeSavedPlan(decodePlanFile(`The plan of run ${runId}`, planJson), out);
   } catch (error) {
     if (!(error instanceof DrError)) throw error;
-    return error.message;
+    return `${error.message}\n${planJson.trimEnd()}`;
   }
 }
 
 export async function describeSavedPlan(
-  { plan, targetMetaStore, earlier }: SavedPlan<AnyPlan>,
+  { plan, targetMetaStore }: SavedPlan<AnyPlan>,
   out: Output,
 ): Promise<string> {
-  const own = (await loadKind(plan)).text(plan, out);
-  const text = targetMetaStore === undefined ? own : withTarget(own, targetMetaStore);
-  return earlier?.obsolete === undefined
-    ? text
-    : `${text}\n\nThis plan can no longer be applied. ${earlier.obsolete.reason}`;
+  return withTarget((await loadKind(plan)).text(plan, out), targetMetaStore);
 }
 
 const CONSENTED = {
@@ -109,7 +102,7 @@ export const runResultSchema = z.object({
   steps: z.array(stepReportSchema),
 });
 
-export function toStepRow(report: StepReport): string[] {
+function toStepRow(report: StepReport): string[] {
   const { step, outcome, startedAt, finishedAt = startedAt, message = '' } = report;
   return [step, outcome, durationText(finishedAt - startedAt), message];
 }

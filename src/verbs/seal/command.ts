@@ -54,11 +54,13 @@ export async function endLog(
   const log = theOnly(logs, options);
   if (!/^\d{1,9}$/.test(log))
     throw usageError(`Restate logs are identified by numbers, not ${JSON.stringify(log)}.`);
-  options.refuse(
-    ['acceptLoss'],
-    'does not apply to Restate: ' +
-      'use `rebuild-metastore --without-silent` to give up records that only lost nodes had',
-  );
+  options
+    .forCommand('seal')
+    .refuse(
+      ['acceptLoss'],
+      'does not apply to Restate: ' +
+        'use `rebuild-metastore --without-silent` to give up records that only lost nodes had',
+    );
   const state = await observeEnd(connection, Number(log));
   const plan = planEndLog({ command, state, cluster: { name: connection.config.cluster.name }, request });
   return finishPlan(app, connection, { plan, kind: endLogKind }, options);

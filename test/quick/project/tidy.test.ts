@@ -21,7 +21,6 @@ const LAYERS = [
   'verbs',
   'guide',
   'lab',
-  'compat',
 ];
 
 /**
@@ -264,8 +263,7 @@ test('only the step runner journals the steps of a plan, so no step can run unle
     (file) =>
       /^src\/(verbs|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
   );
-  // `earlierPlans.ts` is allowed because it only adapts the journal of an earlier release and forwards each step.
-  expect(journaling).toEqual(['src/plans/steps.ts', 'src/verbs/earlierPlans.ts']);
+  expect(journaling).toEqual(['src/plans/steps.ts']);
 });
 
 test('only core/findings creates findings', () => {

@@ -1,4 +1,4 @@
-import { randomBytes, randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { brotliCompressSync } from 'node:zlib';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -7,7 +7,6 @@ import { crc32c } from '../../../src/core/codec/common.ts';
 import { clusterId, logId, logletId } from '../../../src/core/ids.ts';
 import { findDamage } from '../../../src/repository/checks/content.ts';
 import { hideObjects } from '../../../src/repository/checks/knownDamage.ts';
-import { ensureRepositoryIdentity, initializeRepository } from '../../../src/repository/identity.ts';
 import { compressObject, expandObject } from '../../../src/repository/native/data/compression.ts';
 import { encodeDataObject } from '../../../src/repository/native/data/dataObject.ts';
 import { objectKey } from '../../../src/repository/native/data/format.ts';
@@ -27,13 +26,6 @@ const toEntries = (payloads: readonly Buffer[]) =>
 const events = (length: number) =>
   Array.from({ length }, (_, id) => Buffer.from(JSON.stringify({ id, type: 'order.created' })));
 
-async function createRepository(by: 'this release' | 'an earlier release'): Promise<Repository> {
-  const repository = new MemoryRepository();
-  if (by === 'this release') await initializeRepository(repository, { uuid: randomUUID(), now: 1 });
-  else await ensureRepositoryIdentity(repository, { repositoryId: randomUUID(), now: 1 });
-  return repository;
-}
-
 async function store(repository: Repository, payloads: readonly Buffer[], compression?: boolean) {
   const { clusterId, logId, logletId } = HEAD;
   const archive = new LogArchive({ repository, clusterId, compression }).withRepository(repository);
@@ -45,7 +37,7 @@ async function store(repository: Repository, payloads: readonly Buffer[], compre
 }
 
 test.each([100, 10_000])('stores %i text entries in a fraction of their size', async (count) => {
-  const repository = await createRepository('this release');
+  const repository = new MemoryRepository();
   const { object, key, stored, read } = await store(repository, events(count));
   expect(stored.length).toBeLessThan(object.sizeBytes / 5);
   expect(sha256(encodeDataObject(HEAD, await read()))).toBe(object.sha256);
@@ -54,31 +46,19 @@ test.each([100, 10_000])('stores %i text entries in a fraction of their size', a
 
 test.each([4, 400])('does not compress %i random entries', async (length) => {
   const payloads = Array.from({ length }, () => randomBytes(1_000));
-  expect((await store(await createRepository('this release'), payloads)).isCompressed).toBe(false);
+  expect((await store(new MemoryRepository(), payloads)).isCompressed).toBe(false);
 });
 
 test.each([
-  ['this release', undefined, true],
-  ['this release', false, false],
-  ['an earlier release', undefined, false],
-  ['an earlier release', true, true],
-] as const)('a repository of %s with the setting %s compresses: %s', async (by, setting, expected) => {
-  const repository = await createRepository(by);
-  await initializeRepository(repository, { uuid: randomUUID(), now: 2 });
-  expect((await store(repository, events(100), setting)).isCompressed).toBe(expected);
-});
-
-test('an earlier repository does not start to compress when it gets a new identity', async () => {
-  const repository = await createRepository('an earlier release');
-  await store(repository, events(100));
-  await repository.delete('repository.json');
-  await initializeRepository(repository, { uuid: randomUUID(), now: 2 });
-  expect((await store(repository, events(200))).isCompressed).toBe(false);
+  [undefined, true],
+  [false, false],
+] as const)('with the setting %s, compresses: %s', async (setting, expected) => {
+  expect((await store(new MemoryRepository(), events(100), setting)).isCompressed).toBe(expected);
 });
 
 test('a damaged object is replaced under its name after the setting has changed', async () => {
-  const repository = await createRepository('an earlier release');
-  const { key, read } = await store(repository, events(100));
+  const repository = new MemoryRepository();
+  const { key, read } = await store(repository, events(100), false);
   await repository.put(key, Buffer.from('damaged'));
   const replaced = await store(hideObjects(repository, new Set([key])), events(100), true);
   expect(replaced).toMatchObject({ key, isCompressed: true });
@@ -86,7 +66,7 @@ test('a damaged object is replaced under its name after the setting has changed'
 });
 
 test('reports every inverted byte and every truncation of a compressed object as damage', async () => {
-  const repository = await createRepository('this release');
+  const repository = new MemoryRepository();
   const { key, stored, read } = await store(repository, events(20));
   for (let at = 0; at < stored.length; at += 1)
     for (const bytes of [

@@ -156,7 +156,7 @@ test('`guide` suggests restore points for an unreachable cluster only if a repos
 
 test.each(['bash', 'zsh', 'fish'])('completion for %s names every command', async (shell) => {
   const { stdout } = await runMain(['completion', shell]);
-  for (const { path } of COMMAND_TABLE.commands.filter(({ hidden }) => !hidden))
+  for (const { path } of COMMAND_TABLE.commands)
     for (const word of path.split(' ')) expect(stdout).toContain(word);
 });
 

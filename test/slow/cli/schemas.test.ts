@@ -175,10 +175,6 @@ const ELSEWHERE = [
   'schema',
   'completion',
   'init',
-  // test/slow/compat/commandLines.test.ts validates the output of the next three commands.
-  'playbook approve',
-  'drill trend',
-  'drill verify-records',
 ];
 
 describe('--json output matches `vlog-dr schema`', () => {

@@ -88,8 +88,7 @@ test.runIf(canPackage)(
     expect(deployed).toContain('chart/templates/_helpers.tpl');
     for (const file of deployed.filter((name) => name !== 'README.md')) {
       expect(tarball.stdout).toContain(`/lib/vlog-dr/deploy/${file}`);
-      for (const folder of ['deploy', 'docs/operations'])
-        expect(debian.stdout).toContain(`/usr/lib/vlog-dr/lib/vlog-dr/${folder}/${file}`);
+      expect(debian.stdout).toContain(`/usr/lib/vlog-dr/lib/vlog-dr/deploy/${file}`);
     }
   },
 );

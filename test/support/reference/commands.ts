@@ -11,7 +11,7 @@ With \`--json\`, stdout holds only JSON, whose schema \`vlog-dr schema\` prints.
 
 const PLAN_ONLY = ' Without --apply, it only prints the plan.';
 
-const commands = COMMAND_TABLE.commands.filter(({ hidden }) => !hidden);
+const commands = COMMAND_TABLE.commands;
 
 export function commandsPage(): string {
   const shared = findSharedOptions();

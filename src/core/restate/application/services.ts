@@ -27,9 +27,8 @@ export const servicesSchema = z.strictObject({
 });
 export type Services = Frozen<z.infer<typeof servicesSchema>>;
 
-/** Lists the deployments and rules of the restored moment. A plan of an earlier release has none. */
-export function describeServices(services: Services | undefined): string[] {
-  if (services === undefined) return [];
+/** Lists the deployments and rules of the restored moment. */
+export function describeServices(services: Services): string[] {
   const { deployments, rules = [], removed } = services;
   if (deployments === undefined)
     return [

@@ -22,8 +22,6 @@ export const selectedSourceSchema = z.strictObject({
   history: z.number().int().min(0).exactOptional(),
   /** The records with the deployments and rules of the cut, if they are later than those of the base. */
   registerRecords: z.array(recordRefSchema).exactOptional(),
-  /** Only in plans of earlier releases: the key of the backup that has the deployments. */
-  registers: z.string().exactOptional(),
 });
 
 /** The cut: the records of each log that are restored. */
@@ -52,7 +50,7 @@ export interface Selection {
   readonly point?: { readonly id: string; readonly name?: string };
   readonly source: Frozen<z.infer<typeof selectedSourceSchema>>;
   readonly logs: Frozen<z.infer<typeof selectedLogsSchema>>;
-  readonly services?: Services;
+  readonly services: Services;
   /** See `Restorable`. */
   readonly assumesIdleFrom?: number;
   readonly assumesClockAhead?: boolean;

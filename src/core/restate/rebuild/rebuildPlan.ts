@@ -112,8 +112,7 @@ export type PlannedNode = Frozen<z.infer<typeof plannedNodeSchema>>;
 
 /** A fact that the surviving evidence does not contain; see `Unknown`. */
 export const unknownSchema = z.strictObject({
-  /** Absent in plans of earlier releases. */
-  code: z.enum(UNKNOWN_CODES).exactOptional(),
+  code: z.enum(UNKNOWN_CODES),
   guess: z.string().exactOptional(),
   what: z.string(),
   consequence: z.string(),

@@ -2,7 +2,6 @@ import { type CertificateValidity, expiresSoon } from '../../../core/certificate
 import { RESTORE_PARTS } from '../../../core/restate/restore/restoreTime.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Metric } from '../../../system/ports.ts';
-import { listSetMetrics } from './earlierMetrics.ts';
 import type { FollowStatus, RegistersStatus } from './follower.ts';
 import { ALARM_KINDS, type LogStatus } from './status.ts';
 
@@ -103,12 +102,21 @@ export function listMetrics(status: FollowStatus, now: number): Metric[] {
         ...ofRegisters(name, status.registers),
       ],
     })),
-    ...(status.registers ? listSetMetrics({ ...status.registers, isBackedUp: status.isBackedUp }, now) : []),
+    status.registers && describeLastSave(status.registers, now),
     ...(status.records ? listArchiveMetrics(status.records, now) : []),
     ...(status.restore ? listRestoreMetrics(status.restore) : []),
     ...(status.checks ? listCheckMetrics(status.checks, now) : []),
     ...(status.testRestore ? listTestMetrics(status.testRestore, now) : []),
   );
+}
+
+function describeLastSave({ savedAt }: RegistersStatus, now: number): Metric {
+  return {
+    name: 'vlog_dr_set_checked_seconds',
+    type: 'gauge',
+    help: 'Seconds since the registers were last written to the repository or found there.',
+    samples: savedAt === undefined ? [] : [{ labels: {}, value: (now - savedAt) / 1_000 }],
+  };
 }
 
 function listCheckMetrics(status: NonNullable<FollowStatus['checks']>, now: number): Metric[] {

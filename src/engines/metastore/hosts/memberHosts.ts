@@ -37,9 +37,9 @@ export interface HostRun {
   readonly expected?: Expectations | undefined;
 }
 
-/** The plan of an earlier release said that it sets aside any old data, and the operator has agreed to that. */
+/** Data that the plan does not mention is unexpected, so it is never set aside unseen. */
 export function findExpectation({ expected }: HostRun, name: string): Expectation {
-  return expected?.get(name) ?? { oldData: 'expendable', digests: [] };
+  return expected?.get(name) ?? { oldData: 'unexpected', digests: [] };
 }
 
 export interface MemberHostsOptions extends Runtime {

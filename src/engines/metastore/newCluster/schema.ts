@@ -93,7 +93,7 @@ export const placementShape = {
   additions: z.array(memberConfigSchema),
   /** The members' hosts. Absent if the members run on this machine, or if all of them serve. */
   hosts: z.array(memberHostSchema).exactOptional(),
-  /** Absent in the plans of earlier releases. Each of the following lists is absent if it is empty. */
+  /** Absent only for a MetaStore in files, which has no hosts. Each of the following lists is absent if it is empty. */
   hostStates: z.array(plannedHostSchema).exactOptional(),
   /** The entries that are removed from the serving cluster's member list, before any member is added. */
   removals: z.array(listingSchema).exactOptional(),

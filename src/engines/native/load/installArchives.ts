@@ -113,7 +113,7 @@ export async function writeManifest(
   const { used, gaps } = coverageOfAll(objects, held);
   if (gaps.length > 0)
     throw outOfDate(plan, `objects of segment ${index} that were read for the plan no longer exist`);
-  if (namesDigest(used) !== segment.objectsRead || segment.notDownloaded !== undefined)
+  if (namesDigest(used) !== segment.objectsRead)
     for (const object of used)
       if (!(await archive.isIntact(logId, logletId, object)))
         throw outOfDate(plan, `a damaged object of segment ${index} has appeared in the repository`);

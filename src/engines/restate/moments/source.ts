@@ -6,7 +6,7 @@ import type { RecordRef } from '../../../core/restate/application/services.ts';
 import type { Selection } from '../../../core/restate/objects/selection.ts';
 import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { RULES, SCHEMA } from '../../../core/restate/values.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
 import { type BaseRef, Bases, listChunks } from '../../../repository/restate/bases/bases.ts';
 import {
   type Base,
@@ -164,20 +164,6 @@ export async function readRegistersAt(
   return registers;
 }
 
-/** For a plan of an earlier release, which names a backup of the registers instead of records. */
-async function readRegistersFromBackup(backups: SetBackups, base: Base, key: string): Promise<RegisterSet> {
-  const registers = new Map(listRegisters(base));
-  const ref = (await backups.list(BigInt(base.cluster.fingerprint))).find((one) => one.key === key);
-  const item = ref === undefined ? { problem: 'It is missing.' } : await backups.read(ref);
-  if ('problem' in item) throw unusable(key, item.problem);
-  for (const name of [SCHEMA, RULES]) {
-    const later = item.document.set.get(name);
-    if (later !== undefined && later.version > (registers.get(name)?.version ?? 0))
-      registers.set(name, later);
-  }
-  return registers;
-}
-
 /** A chunk of a snapshot turned out to be missing or damaged after the restore was planned. */
 export class SnapshotDamage extends DrError {
   constructor({ key, message }: Damage) {
@@ -207,9 +193,6 @@ export async function openSource(
   const records = new RecordArchive(backups.repository, fingerprint);
   const archive = named.history === undefined ? undefined : await records.open(named.history);
   const source = { bases, base, archive };
-  const registers =
-    named.registers === undefined
-      ? await readRegistersAt(backups, source, named.registerRecords ?? [])
-      : await readRegistersFromBackup(backups, base, named.registers);
+  const registers = await readRegistersAt(backups, source, named.registerRecords ?? []);
   return { source, old: decodeBaseRegisters(base, registers) };
 }

@@ -7,7 +7,6 @@ import type { BackedUpLoglet } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
 import { encloses } from '../../../core/merging.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
-import { compressesByDefault } from '../../identity.ts';
 import { listed, NotReplaced, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';
 import { decodeStored, encodeAs, findOriginalKey } from '../inheritance/author.ts';
@@ -60,7 +59,7 @@ const CACHED_MANIFESTS = 8;
 
 interface ArchiveDeps extends Pick<LogArchive, 'repository' | 'clusterId'> {
   readonly objectBytes?: number;
-  /** Whether to compress new objects. By default, the repository's identity decides. */
+  /** Whether to compress new objects. Default: true. */
   readonly compression?: boolean | undefined;
 }
 
@@ -78,14 +77,13 @@ export class LogArchive {
   readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
   readonly #others = new Map<ClusterId, LogArchive>();
-  #compression: boolean | undefined;
-  #asking: Promise<boolean | undefined> | undefined;
+  readonly #compression: boolean;
 
   constructor(deps: ArchiveDeps) {
     this.repository = deps.repository;
     this.clusterId = deps.clusterId;
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
-    this.#compression = deps.compression;
+    this.#compression = deps.compression ?? true;
   }
 
   /** Returns an archive with the same settings and an empty cache, on another view of the same repository. */
@@ -226,16 +224,7 @@ export class LogArchive {
 
   /** Compresses an encoded object, unless compression is off for this repository. */
   async toStoredForm(bytes: Buffer): Promise<Buffer> {
-    this.#compression ??= await this.#askForCompression();
-    return this.#compression === true ? await compressObject(bytes) : bytes;
-  }
-
-  /** Concurrent uploads share one request. */
-  #askForCompression(): Promise<boolean | undefined> {
-    this.#asking ??= compressesByDefault(this.repository).finally(() => {
-      this.#asking = undefined;
-    });
-    return this.#asking;
+    return this.#compression ? await compressObject(bytes) : bytes;
   }
 
   /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key, and `notFound` if it is gone. */

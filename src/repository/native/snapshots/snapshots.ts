@@ -11,7 +11,7 @@ import { mapAhead } from '../../../system/concurrency.ts';
 import type { Random } from '../../../system/ports.ts';
 import { createObject, type SnapshotWriter } from '../../documents.ts';
 import {
-  initializeRepository,
+  ensureRepositoryIdentity,
   loadConfig,
   repositoryIdentity,
   type SavedConfig,
@@ -239,7 +239,7 @@ export class Snapshots {
   /** Gives the repository an id if it has none. */
   ensureRepositoryIdentity(): Promise<string> {
     const now = this.#writer.clock.now();
-    return initializeRepository(this.repository, { uuid: this.#random.uuid(), now });
+    return ensureRepositoryIdentity(this.repository, { repositoryId: this.#random.uuid(), now });
   }
 
   saveConfig(text: string): Promise<'saved' | 'there'> {

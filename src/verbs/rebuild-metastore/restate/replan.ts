@@ -11,7 +11,6 @@ import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { StepResult } from '../../../runs/step.ts';
 import type { Reporter } from '../../../system/ports.ts';
-import { releasedUnknownCode } from '../../earlierPlans.ts';
 import type { RestateApplying } from '../../planTarget.ts';
 import type { RegistersConsent } from './consent.ts';
 import { draftRegisters, planNewEtcd } from './draft.ts';
@@ -112,11 +111,9 @@ export function unknownsBeyond(reviewed: RegistersPlan, now: RegistersPlan): str
   const remember = (plan: RegistersPlan) => plan.nodes.some(({ state }) => state === 'ALIVE');
   return [
     ...now.unknowns.flatMap(({ code, guess, what }) => {
-      const known = reviewed.unknowns.find((one) => (one.code ?? releasedUnknownCode(one.what)) === code);
+      const known = reviewed.unknowns.find((one) => one.code === code);
       if (known === undefined) return `no source reports ${what} now`;
-      return (known.guess ?? guess) === guess
-        ? []
-        : `the guess for ${what} is now ${guess}, not ${known.guess}`;
+      return known.guess === guess ? [] : `the guess for ${what} is now ${guess}, not ${known.guess}`;
     }),
     ...(remember(reviewed) && !remember(now) ? ['no node has the registers cached now'] : []),
   ];
@@ -166,8 +163,7 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
       etcd?.first?.name,
       etcd?.cofounders?.map(({ name }) => name),
       etcd?.additions.map(({ name }) => name),
-      // The plans of earlier releases remove a member in the step that adds it again.
-      reviewed?.hostStates && etcd?.removals?.map(({ id }) => id),
+      etcd?.removals?.map(({ id }) => id),
       etcd?.survivors.filter(({ chosen }) => chosen).map(({ name }) => name),
     ]);
   return shape(reviewed) === shape(now) ? [] : ['the surviving etcd data or the usable hosts have changed'];

@@ -30,16 +30,18 @@ const setSurvivorSchema = z.strictObject({
  * The plan for an etcd with a majority. It starts from a survivor's copy, an empty store, or the members that
  * are already serving.
  */
-const newEtcdSchema = z.strictObject({
-  start: z.enum(['survivor', 'empty', 'running']),
-  /** The token is unique to this plan, so any member that has it was created by this plan. */
-  token: z.string(),
-  /** The target number of members. */
-  growTo: z.number().int().min(1),
-  members: z.array(plannedMemberSchema),
-  survivors: z.array(setSurvivorSchema),
-  ...placementShape,
-});
+const newEtcdSchema = z
+  .strictObject({
+    start: z.enum(['survivor', 'empty', 'running']),
+    /** The token is unique to this plan, so any member that has it was created by this plan. */
+    token: z.string(),
+    /** The target number of members. */
+    growTo: z.number().int().min(1),
+    members: z.array(plannedMemberSchema),
+    survivors: z.array(setSurvivorSchema),
+    ...placementShape,
+  })
+  .refine(({ hostStates }) => hostStates !== undefined);
 export type NewEtcd = Frozen<z.infer<typeof newEtcdSchema>>;
 
 /**

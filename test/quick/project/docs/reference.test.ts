@@ -30,7 +30,7 @@ test('docs/openapi.json is up to date', () => {
   );
 });
 
-const documented = COMMAND_TABLE.commands.filter(({ hidden }) => !hidden);
+const documented = COMMAND_TABLE.commands;
 
 test('the page of commands lists every flag under its command, and contains its description', () => {
   const page = commandsPage();

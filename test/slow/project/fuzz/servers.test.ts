@@ -201,14 +201,14 @@ describe('a MetaStore server', () => {
     await isUnharmed();
   });
 
-  test('survives history and watch requests with any log id and a damaged chain identity', async () => {
+  test('survives history requests with any log id and a damaged chain identity', async () => {
     const identity = damagedJson(toJson({ generation: GENERATION, version: 1, digest: '0'.repeat(64) }));
     await fc.assert(
       fc.asyncProperty(fc.string({ minLength: 1 }), identity.map(shown), async (log, { bytes }) => {
         const name = encodeURIComponent(log);
         await ask(`${metaStore.url}/v1/logs/${name}/history`, {});
         const after = encodeURIComponent(bytes.toString().slice(0, 3_000));
-        const answer = await fetch(`${metaStore.url}/v1/logs/${name}/watch?after=${after}`, {
+        const answer = await fetch(`${metaStore.url}/v1/logs/${name}/history?after=${after}`, {
           signal: AbortSignal.timeout(30_000),
         });
         expect(ANSWERS).toContain(answer.status);

@@ -263,19 +263,6 @@ test('retire counts an object only if it can be read', async () => {
   expect(await plan()).toMatchObject({ decision: 'refuse', logs: [{ onlyHere: [{ from: 2n, to: 4n }] }] });
 });
 
-test('a saved plan that relied on the checksums of the store reads the objects when it is applied', async () => {
-  const world = await backedUp();
-  for (const id of OLD) world.server(id).kill();
-  const cluster = open(world);
-  const deps = { cluster, archive: cluster.archive };
-  const made = await observeAndPlan(deps, LOG, new Set());
-  const plan = { ...made, segments: made.segments.map((segment) => ({ ...segment, notDownloaded: 3 })) };
-  await rot(world);
-  await expect(applyRestore({ ...deps, plan, journal: newJournal(cluster).journal })).rejects.toMatchObject({
-    code: 'E_PLAN_OUT_OF_DATE',
-  });
-});
-
 test('a backup replaces the object that a verification found damaged, from a server that has returned', async () => {
   const world = await restored('down');
   await rot(world);

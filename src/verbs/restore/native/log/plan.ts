@@ -87,7 +87,7 @@ function summarizeSegments(segments: readonly RestoredSegment[]): string[] {
   return listOf(
     `${plural(segments.length, 'segment')}${last ? `; the last one will be ended at ${last.end}` : ''}`,
     missing.length > 0 && `  not on any reachable server: ${intervals(missing)}`,
-    `  in the repository, ${describeCheck(segments)}: ${intervals(held) || 'nothing'}`,
+    `  in the repository, every byte checked: ${intervals(held) || 'nothing'}`,
     left.length > 0 && `  LOST unless an unreachable server returns: ${intervals(left)}`,
   );
 }
@@ -98,15 +98,10 @@ function segmentText(segment: RestoredSegment): string[] {
   return listOf(
     `  ${index}  ${range}  ${logletId}`,
     `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
-    `     in the repository, ${describeCheck([segment])}: ${intervals(held) || 'nothing'} ` +
+    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} ` +
       `(${plural(objects, 'object')}, ${plural(bytes, 'byte')})`,
     left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
   );
-}
-
-function describeCheck(segments: readonly RestoredSegment[]): string {
-  const isDownloaded = segments.every(({ notDownloaded }) => notDownloaded === undefined);
-  return isDownloaded ? 'every byte checked' : "according to the store's checksums";
 }
 
 function describeVerdict({ verdict, segments }: RestorePlan): string {

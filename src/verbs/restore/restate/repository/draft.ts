@@ -79,7 +79,7 @@ export const restoreClusterPlanSchema = z.strictObject({
   /** Full sentences about data that `empty-nodes` has set aside without archiving it. */
   unread: z.array(z.string()).exactOptional(),
   /** The deployments and rules that were in force at the cut. */
-  services: servicesSchema.exactOptional(),
+  services: servicesSchema,
   /** The versions of Restate that the old nodes ran, and the features of their cluster. */
   restate: z.strictObject({ versions: z.array(z.string()), features: z.array(z.string()) }).exactOptional(),
   /** The Kafka subscriptions, which the new cluster receives paused. */
