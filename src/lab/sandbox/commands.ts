@@ -287,6 +287,7 @@ function parseRequest(options: Options<'sandbox up'>): UpRequest {
 export const sandboxLoadCommand: Command<App, 'sandbox load'> = async (app, _, options) => {
   const opened = await openSandbox(options.required('dir'));
   if (opened.state.restate !== undefined) {
+    options.refuse(['log', 'size', 'reconfigureEvery'], 'applies only to native sandboxes');
     const { loadRestate } = await import('./restate/loadCommand.ts');
     return await loadRestate(app, opened, options);
   }
