@@ -1,5 +1,5 @@
 import { describeDegraded } from '../../core/ensemble.ts';
-import { asFailure, attempt, isPortError, RepositoryFull, reasonOf } from '../../core/errors.ts';
+import { asFailure, attempt, isFailure, isPortError, RepositoryFull, reasonOf } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { isAccessCode } from '../../core/findings/finding.ts';
 import { describeGeneration } from '../../core/generation.ts';
@@ -49,8 +49,8 @@ const DISK = { none: 'its disk is full, so it rejects entries', little: 'its dis
 async function checkServer(cluster: Cluster, server: LogServer, software: string): Promise<DoctorCheck> {
   const ensemble = cluster.ensemble?.serverId === server.serverId ? cluster.ensemble : undefined;
   const check = ensemble ? `ZooKeeper ${server.serverId} at ${ensemble.url}` : `LogServer ${server.serverId}`;
-  const status = await attempt(() => server.status());
-  if (isPortError(status)) return failed(check, status.message);
+  const status = await server.status().catch(asFailure);
+  if (isFailure(status)) return failed(check, status.message);
   const place = cluster.locations.get(server.serverId);
   if (status.clusterId !== cluster.clusterId)
     return failed(check, `it belongs to cluster ${status.clusterId}`);

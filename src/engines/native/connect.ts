@@ -140,7 +140,13 @@ async function openStores(
 ): Promise<Pick<Cluster, 'logServers' | 'locations' | 'ensemble'>> {
   const { HttpLogServer } = await import('../../log/http/httpLogServer.ts');
   const { requestMs: requestTimeoutMs } = config.timeouts;
-  const common = { requestTimeoutMs, waitOnce: true, descriptors: new Descriptors(), credentials };
+  const common = {
+    requestTimeoutMs,
+    waitOnce: true,
+    checksVersion: true,
+    descriptors: new Descriptors(),
+    credentials,
+  };
   const logServers = new Map<ServerId, LogServer>();
   for (const { id, url } of config.logServers)
     logServers.set(id, from('logServer', new HttpLogServer({ serverId: id, url, ...common })));
@@ -178,7 +184,7 @@ async function metaStoreDriver(
     }
     case 'file-http': {
       const { HttpMetaStore } = await import('../../log/metastore/http.ts');
-      return new HttpMetaStore({ url: metaStore.url, requestTimeoutMs, credentials });
+      return new HttpMetaStore({ url: metaStore.url, requestTimeoutMs, credentials, checksVersion: true });
     }
     case 'etcd': {
       const { EtcdMetaStore } = await import('../../log/metastore/etcd/etcdMetaStore.ts');

@@ -52,14 +52,22 @@ import {
   Transport,
   type TransportOptions,
 } from './transport.ts';
+import { assertSupportedLogServer, VersionCheck } from './versionCheck.ts';
 
-interface HttpLogServerOptions extends Omit<TransportOptions, 'requestTimeoutMs' | 'probePath'> {
+interface HttpLogServerOptions extends Pick<TransportOptions, 'url' | 'credentials' | 'waitOnce'> {
   readonly serverId: ServerId;
   readonly requestTimeoutMs?: number;
   readonly appendTimeoutMs?: number;
   /** A shared cache, so that a descriptor that several servers report is held in memory only once. */
   readonly descriptors?: Descriptors;
+  /**
+   * Refuse a server of an unsupported release. A LogServer does not check its peers, because it must be able to
+   * report that an old peer is still running.
+   */
+  readonly checksVersion?: boolean;
 }
+
+const softwareSchema = z.object({ software: serverStatusSchema.shape.software });
 
 const LOGLETS_REMEMBERED = 256;
 const READS: ReadonlySet<JsonCall> = new Set<JsonCall>(['states', 'digest', 'reachPeers']);
@@ -101,7 +109,8 @@ export class HttpLogServer implements LogServer {
     const { serverId, requestTimeoutMs = 5_000, appendTimeoutMs, descriptors } = options;
     this.serverId = serverId;
     this.#appendTimeoutMs = appendTimeoutMs ?? Math.max(15_000, requestTimeoutMs);
-    this.#transport = new Transport({ ...options, requestTimeoutMs, probePath: '/v1/status' });
+    const versionCheck = options.checksVersion ? checkSoftware(serverId) : undefined;
+    this.#transport = new Transport({ ...options, requestTimeoutMs, probePath: '/v1/status', versionCheck });
     this.#repairs = new Repairs(serverId, this.#transport, requestTimeoutMs);
     this.#inventories = new Inventories(serverId, this.#transport, descriptors ?? new Descriptors());
     const send = (call: Call) => this.#transport.ask(call);
@@ -360,6 +369,13 @@ export class HttpLogServer implements LogServer {
       isUpload: what === 'append' && frame.length > STREAMED_BODY_BYTES,
     };
   }
+}
+
+function checkSoftware(serverId: ServerId): VersionCheck {
+  return new VersionCheck('/v1/status', (probe, reply) => {
+    const { software } = decode(probe, softwareSchema, assertAnswered(probe, reply));
+    assertSupportedLogServer(serverId, software);
+  });
 }
 
 /** A server's answer for one loglet, in a call that covers many. */

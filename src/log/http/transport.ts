@@ -9,6 +9,7 @@ import { isUnsupportedCall, upgradeDamageLists } from '../wire/earlierReplies.ts
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
 import { StreamKeeper } from './callStream.ts';
 import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } from './connection.ts';
+import type { VersionCheck } from './versionCheck.ts';
 
 export interface TransportOptions
   extends Pick<ConnectionOptions, 'url' | 'requestTimeoutMs' | 'credentials'> {
@@ -19,6 +20,7 @@ export interface TransportOptions
    * sequence.
    */
   readonly waitOnce?: boolean;
+  readonly versionCheck?: VersionCheck | undefined;
 }
 
 /**
@@ -42,6 +44,7 @@ export class Transport {
   readonly #streams: StreamKeeper;
   readonly #silence: Silence | undefined;
   readonly #probePath: string;
+  readonly #version: VersionCheck | undefined;
   #probing: Promise<unknown> | undefined;
   /**
    * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a
@@ -49,9 +52,10 @@ export class Transport {
    */
   readonly #turns = { own: new Semaphore(CONNECTIONS.own), behind: new Semaphore(CONNECTIONS.behind) };
 
-  constructor({ probePath, waitOnce, ...options }: TransportOptions) {
+  constructor({ probePath, waitOnce, versionCheck, ...options }: TransportOptions) {
     if (waitOnce === true) this.#silence = new Silence(() => this.#probe());
     this.#probePath = probePath;
+    this.#version = versionCheck;
     this.#timeoutMs = options.requestTimeoutMs;
     this.#connection = new Connection({ ...options, connections: CONNECTIONS.own });
     this.#behind = new Connection({ ...options, connections: CONNECTIONS.behind });
@@ -69,6 +73,7 @@ export class Transport {
     if (this.#silence?.lasts) throw unsent(call);
     const answersBefore = this.#silence?.answers;
     try {
+      await this.#checkVersion(call, connection);
       const withinMs = call.timeoutMs ?? (call.timeoutFactor ?? 1) * this.#timeoutMs;
       const reply = await (call.isUpload
         ? connection.ask(call, withinMs, (restart) => this.#watchUpload(restart))
@@ -76,10 +81,16 @@ export class Transport {
       this.#silence?.answered();
       return assertAnswered(call, reply);
     } catch (error) {
+      this.#version?.expire();
       // A call with its own timeout waits for other servers, so its failure says nothing about this server.
       if (call.timeoutMs === undefined) this.#silence?.heard(error, answersBefore);
       throw toFailure(call, error);
     }
+  }
+
+  /** The probe uses the call's pool, so that the call can reuse its connection. */
+  #checkVersion(call: Call, connection: Connection): Promise<void> | undefined {
+    return this.#version?.before(call, (probe) => connection.ask(probe, this.#timeoutMs));
   }
 
   /**
@@ -119,6 +130,7 @@ export class Transport {
   ): Promise<{ readonly contentType: string; readonly chunks: AsyncIterable<Uint8Array> }> {
     if (this.#silence?.lasts) throw unsent(call);
     try {
+      await this.#checkVersion(call, this.#connection);
       const { statusCode, headers, body } = await this.#connection.request(call);
       if (statusCode !== 200) throw refused(call, statusCode, await body.text());
       return { contentType: String(headers['content-type'] ?? ''), chunks: this.#chunks(call, body) };
@@ -136,6 +148,7 @@ export class Transport {
   }
 
   #failed(call: Call, error: unknown): Error {
+    this.#version?.expire();
     this.#silence?.heard(error);
     return toFailure(call, error);
   }

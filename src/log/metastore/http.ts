@@ -33,12 +33,15 @@ import {
   splitLines,
   toFailure,
 } from '../http/connection.ts';
+import { isTooOld, NEWEST_METASTORE_ROUTE, oldMetaStoreServer, VersionCheck } from '../http/versionCheck.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds } from './sameCluster.ts';
 import { ShortHistories } from './shortHistories.ts';
 
 interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credentials'> {
   readonly requestTimeoutMs?: number;
+  /** Refuse a server of an unsupported release. */
+  readonly checksVersion?: boolean;
 }
 
 /** The server accepts requests of 256 MiB, and a request has a few fields besides the chain. */
@@ -52,15 +55,20 @@ export class HttpMetaStore implements MetaStore {
   readonly description;
   readonly #url: string;
   readonly #connection: Connection;
+  readonly #version: VersionCheck | undefined;
   readonly #gets = this.#batched('get', { changes: false });
   readonly #writes = this.#batched('compare-and-set', { changes: true });
   readonly #proofs = this.#batched('prove-writable', { changes: false });
   readonly #histories = new ShortHistories((call) => this.#send(call));
 
-  constructor({ requestTimeoutMs = 5_000, ...options }: HttpMetaStoreOptions) {
+  constructor({ requestTimeoutMs = 5_000, checksVersion, ...options }: HttpMetaStoreOptions) {
     this.#url = options.url.replace(/\/+$/, '');
     this.description = { kind: 'file', endpoints: [this.#url], registerLimit: REGISTER_LIMIT };
     this.#connection = new Connection({ ...options, requestTimeoutMs });
+    if (checksVersion)
+      this.#version = new VersionCheck(NEWEST_METASTORE_ROUTE, (probe, reply) =>
+        assertSupported(this.#url, probe, reply),
+      );
   }
 
   async get(logId: LogId): Promise<Chain | undefined> {
@@ -107,9 +115,7 @@ export class HttpMetaStore implements MetaStore {
 
   async getRestore(): Promise<string | undefined> {
     const call = { subject: 'get the restore', path: '/v1/restore' };
-    const reply = await this.#send(call);
-    if (reply.status === 404) throw new NotOffered({ ...call, message: 'the server is too old to store it' });
-    return decodeReply(z.object({ text: z.string().nullable() }), call, reply).text ?? undefined;
+    return (await this.#ask(z.object({ text: z.string().nullable() }), call)).text ?? undefined;
   }
 
   async compareAndSetRestore(expected: string | undefined, text: string): Promise<boolean> {
@@ -127,6 +133,7 @@ export class HttpMetaStore implements MetaStore {
       });
       return { health, members: members.map((one) => ({ ...one, endpoint: this.#url })) };
     } catch (error) {
+      if (isTooOld(error)) throw error;
       return { health: 'lost', members: [{ ...member, state: 'unreachable', detail: messageOf(error) }] };
     }
   }
@@ -139,8 +146,20 @@ export class HttpMetaStore implements MetaStore {
     return decodeReply(schema, call, await this.#send(call));
   }
 
-  #send(call: Call): Promise<Reply> {
-    return this.#connection.ask(call).catch((error: unknown) => Promise.reject(toFailure(call, error)));
+  async #send(call: Call): Promise<Reply> {
+    try {
+      await this.#checkVersion(call);
+      const reply = await this.#connection.ask(call);
+      if (reply.status !== 200) this.#version?.expire();
+      return reply;
+    } catch (error) {
+      this.#version?.expire();
+      throw toFailure(call, error);
+    }
+  }
+
+  #checkVersion(call: Call): Promise<void> | undefined {
+    return this.#version?.before(call, (probe) => this.#connection.ask(probe));
   }
 
   #batched(name: string, { changes }: { readonly changes: boolean }): BatchedCall {
@@ -158,6 +177,7 @@ export class HttpMetaStore implements MetaStore {
   /** Streams chains, and throws unless the server marks the stream as complete. */
   async *#chains(call: Call): AsyncIterable<Chain> {
     try {
+      await this.#checkVersion(call);
       const response = await this.#connection.request(call);
       if (response.statusCode !== 200) throw refused(call, response.statusCode, await response.body.text());
       for await (const text of splitLines(response.body)) {
@@ -169,6 +189,7 @@ export class HttpMetaStore implements MetaStore {
       }
       throw new PortError('unavailable', { subject: call.subject, message: 'the answer was truncated' });
     } catch (error) {
+      this.#version?.expire();
       throw toFailure(call, error);
     }
   }
@@ -190,6 +211,18 @@ async function* skipThrough(after: ChainIdentity, chains: AsyncIterable<Chain>):
     }
   }
   yield* held;
+}
+
+/** Judges the reply to `NEWEST_METASTORE_ROUTE`. Only the server's own reply shows whether it has the route. */
+function assertSupported(url: string, probe: Call, { status, body }: Reply): void {
+  if (status === 200) return;
+  const isOwnReply = decodeJson(failureReplySchema, body.toString()).ok;
+  // Release 0.1.0 answers an unknown route in the words of its HTTP framework.
+  const lacksRoute = status === 404 && (isOwnReply || body.includes(`Route GET:${probe.path} not found`));
+  if (lacksRoute) throw oldMetaStoreServer(url);
+  // A damaged restore record must not hide the registers.
+  if (isOwnReply && status >= 500) return;
+  throw refused(probe, status, body.toString());
 }
 
 function successBody(call: Call, { status, body }: Reply): string {

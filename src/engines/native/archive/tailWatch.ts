@@ -114,7 +114,8 @@ class ServerWatch {
     this.#isProbing = true;
     const [status] = await Promise.allSettled([this.#server.status()]);
     this.#isProbing = false;
-    this.isFailing = status.status === 'rejected';
+    // Any other error, such as the refusal of an old server, is thrown by the next poll.
+    this.isFailing = status.status === 'rejected' && isPortError(status.reason);
     // The server may have been down for an upgrade.
     this.#offersTails = true;
   }

@@ -2,6 +2,7 @@ import type { Chain } from '../../../core/chain.ts';
 import { type Descriptor, isStandIn } from '../../../core/descriptor.ts';
 import { isFailure, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { isTooOld } from '../../../log/http/versionCheck.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import { type Cluster, readRegisters } from '../cluster.ts';
@@ -32,7 +33,7 @@ export async function ownRepository(snapshots: Snapshots, required: readonly Req
  */
 export async function readRequirements(cluster: Sources): Promise<Requirement[]> {
   const registers = await readRegisters(cluster.metaStore).catch((error: unknown) => {
-    if (isFailure(error)) return [];
+    if (isFailure(error) && !isTooOld(error)) return [];
     throw error;
   });
   if (registers.length > 0) return registers.flatMap(toRequirement);
