@@ -1,4 +1,4 @@
-import { attempt, isPortError, NotOffered, type PortError, reasonOf } from '../core/errors.ts';
+import { attempt, isPortError, type PortError, reasonOf } from '../core/errors.ts';
 import type { ServerId } from '../core/ids.ts';
 import type { ServerStatus } from '../core/logletState.ts';
 import type { Answer, LogServer, Refusal } from './logServer.ts';
@@ -68,7 +68,6 @@ export function describeReplies(replies: readonly Reply<unknown>[]): string {
 function describeReply(reply: Reply<unknown>): string | undefined {
   if (reply.kind === 'yes') return undefined;
   if (reply.kind === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
-  if (reply.error instanceof NotOffered) return `${reply.serverId} must be upgraded first`;
   if (isPortError(reply.error, 'denied'))
     return `access to ${reply.serverId} failed: ${reasonOf(reply.error).slice(0, -1)}`;
   return reply.error === undefined

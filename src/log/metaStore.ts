@@ -76,7 +76,7 @@ export interface MetaStore {
 
   /**
    * Reads the one record beside the registers, which holds the state of a restore (`restoreState.ts`).
-   * Linearizable. A server of 0.6.0 or earlier throws `NotOffered`.
+   * Linearizable.
    */
   getRestore(): Promise<string | undefined>;
 

@@ -1,6 +1,6 @@
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
-import { attempt, ignorePortError, isPortError, PortError } from '../core/errors.ts';
+import { attempt, isPortError, PortError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { RestoreState } from '../core/restoreState.ts';
 import { restoreStateSchema } from '../core/restoreState.ts';
@@ -21,7 +21,7 @@ export async function readRestoreState({
   metaStore,
   clusterId,
 }: ClusterMetaStore): Promise<RestoreState | undefined> {
-  return decode(await ignorePortError(() => metaStore.getRestore(), 'notFound'), clusterId);
+  return decode(await metaStore.getRestore(), clusterId);
 }
 
 /** Returns the restore that has replaced this cluster's id with a new one. */
@@ -29,7 +29,7 @@ export async function readRestoreOfFormerId({
   metaStore,
   clusterId,
 }: ClusterMetaStore): Promise<RestoreState | undefined> {
-  const text = await ignorePortError(() => metaStore.getRestore(), 'notFound');
+  const text = await metaStore.getRestore();
   const decoded = text === undefined ? undefined : decodeJson(restoreStateSchema, text);
   return decoded?.ok && decoded.value.formerId === clusterId ? decoded.value : undefined;
 }
@@ -42,17 +42,13 @@ function decode(text: string | undefined, clusterId: ClusterId): RestoreState | 
 
 const TRIES = 8;
 
-/**
- * Replaces the state atomically. `change` may throw, and is called again if another run wrote first. A MetaStore
- * server of 0.6.0 or earlier cannot store the state, and then nothing is written.
- */
+/** Replaces the state atomically. `change` may throw, and is called again if another run wrote first. */
 export async function updateRestoreState(
   { metaStore, clusterId }: ClusterMetaStore,
   change: (current: RestoreState | undefined) => RestoreState,
 ): Promise<void> {
   for (let tries = 0; tries < TRIES; tries += 1) {
-    const current = await attempt(() => metaStore.getRestore(), 'notFound');
-    if (isPortError(current)) return;
+    const current = await metaStore.getRestore();
     const next = toJson(change(decode(current, clusterId)));
     if (next === current) return;
     if ((await attempt(() => metaStore.compareAndSetRestore(current, next), 'outcomeUnknown')) === true)

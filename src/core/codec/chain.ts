@@ -276,7 +276,7 @@ export const compareAndSetReplySchema = z.discriminatedUnion('outcome', [
 export const registerReplySchema = z.strictObject({ chain: leanChainSchema.nullable() });
 export const logListReplySchema = z.strictObject({
   logs: z.array(logIdSchema).max(1_000_000),
-  /** One mark for each log, if marks were requested. Older servers send none. */
+  /** One mark for each log, if marks were requested. */
   marks: z.array(z.string().max(64)).exactOptional(),
 });
 export const metaStoreHealthSchema = z.strictObject({
@@ -320,14 +320,10 @@ export const metaStoreHealthSchema = z.strictObject({
   ),
 });
 export type MetaStoreHealth = Frozen<z.infer<typeof metaStoreHealthSchema>>;
-/**
- * One line of a history stream: a chain, a keep-alive, the end marker, or the failure that interrupted the
- * stream. Servers of release 0.1.0 send keep-alives.
- */
+/** One line of a history stream: a chain, the end marker, or the failure that interrupted the stream. */
 export const chainLineSchema = z.union([
   z.strictObject({ chain: leanChainSchema }),
   z.strictObject({ end: z.literal(true) }),
-  z.strictObject({ alive: z.literal(true) }),
   z.strictObject({ failure: z.string(), message: z.string(), code: z.string().exactOptional() }),
 ]);
 export const failureReplySchema = z.strictObject({

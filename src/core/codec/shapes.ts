@@ -299,12 +299,11 @@ export const serverStatusSchema = z.strictObject({
   retired: z.boolean(),
   /**
    * Counts how often a client has come to rely on the store: once for each loglet given to it, and once for
-   * each `pledge`. Servers that predate pledges omit the field. It has a default, because their data must
-   * still be readable.
+   * each `pledge`. A store that was formatted before pledges existed lacks the field.
    */
   pledged: z.number().int().min(0).default(0),
   incarnation: incarnationSchema,
-  /** Version of the software, for `doctor`. */
+  /** The name and version of the software, which clients check (`log/http/versionCheck.ts`). */
   software: z.string().max(128),
   /**
    * The disk space left for entries. With `none`, the store accepts no more entries. Absent while there is

@@ -1,8 +1,8 @@
 import { CALLS_PER_BATCH, decodeBatchLines } from '../wire/batch.ts';
-import { mergeCalls, OptionalCall } from './batches.ts';
+import { mergeCalls } from './batches.ts';
 import type { Call, Reply } from './connection.ts';
 
-/** Below the smallest body limit of any release, so that an old server answers 404 rather than 413. */
+/** Below the body limits of both servers, and below 1 MiB, which is a common limit of proxies. */
 const BATCH_BYTES = 768 * 1024;
 /**
  * A batch gets one timeout for this many calls. Otherwise a busy server would look unreachable to hundreds of
@@ -13,7 +13,7 @@ const CALLS_PER_TIMEOUT = 32;
 interface Endpoint {
   /** The request for a batch, without its body. */
   readonly batch: Call;
-  /** Sends any request. It throws `NotOffered` if the server does not know the path of the batch. */
+  /** Sends any request. */
   readonly send: (call: Call) => Promise<Reply>;
   /** Creates the error for a response that cannot be decoded. */
   readonly broken: (call: Call, problem: string) => Error;
@@ -29,13 +29,8 @@ interface Item {
 /** Returns the call's own response, which may have any status. */
 export type BatchedCall = (item: Item) => Promise<Reply>;
 
-/**
- * Sends concurrent calls of one kind as batches (see `wire/batch.ts`). A single call uses its ordinary route,
- * as do all calls to a server of an earlier release. No call is sent again unless the server has certainly
- * ignored it.
- */
+/** Sends concurrent calls of one kind as batches (see `wire/batch.ts`). A single call uses its ordinary route. */
 export function batchCalls({ batch, send, broken }: Endpoint): BatchedCall {
-  const batches = new OptionalCall();
   const sendBatch = async (items: readonly Item[]): Promise<Reply[]> => {
     const timeoutFactor = Math.ceil(items.length / CALLS_PER_TIMEOUT);
     const body = `{"calls":[${items.map(({ json }) => json)}]}`;
@@ -46,6 +41,6 @@ export function batchCalls({ batch, send, broken }: Endpoint): BatchedCall {
   return mergeCalls({
     weigh: ({ json }) => Math.max(1 / CALLS_PER_BATCH, json.length / BATCH_BYTES),
     sendOne: ({ call }) => send(call),
-    sendAll: (items) => batches.use(() => sendBatch(items)),
+    sendAll: sendBatch,
   });
 }

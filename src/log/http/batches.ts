@@ -1,5 +1,4 @@
 import { takeBatch } from '../../core/compare.ts';
-import { NotOffered } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 
 /** Describes how calls of one kind are batched into requests. */
@@ -181,40 +180,4 @@ export function mergeCalls<Item, Result>(calls: {
     if (result.status === 'rejected') throw result.reason;
     return result.value;
   };
-}
-
-/**
- * After this long, a refused call is tried again, because the server may have been upgraded in the meantime.
- */
-const RETRY_REFUSED_MS = 60_000;
-
-/**
- * Tracks whether a server offers a call that earlier releases lack, so that few requests are wasted on an old
- * server.
- */
-export class OptionalCall {
-  #refusedAt: number | undefined;
-
-  get isOffered(): boolean {
-    return this.#refusedAt === undefined || performance.now() - this.#refusedAt > RETRY_REFUSED_MS;
-  }
-
-  refused(): void {
-    this.#refusedAt = performance.now();
-  }
-
-  /**
-   * Runs `call`, or returns `undefined` if the server does not offer it. A server that throws `NotOffered`
-   * has done nothing.
-   */
-  async use<T>(call: () => Promise<T>): Promise<T | undefined> {
-    if (!this.isOffered) return undefined;
-    try {
-      return await call();
-    } catch (error) {
-      if (!(error instanceof NotOffered)) throw error;
-      this.refused();
-      return undefined;
-    }
-  }
 }

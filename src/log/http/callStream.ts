@@ -7,26 +7,27 @@ import {
   STREAM_PROTOCOL,
   STREAMED_BODY_BYTES,
 } from '../wire/callStream.ts';
-import { OptionalCall } from './batches.ts';
 import { type Call, type Connection, type Credentials, KEEP_ALIVE_MS, type Reply } from './connection.ts';
 
 /** A client that appends only once would open a stream for nothing. */
 const REQUESTS_BEFORE_OPENING = 2;
+/** A proxy may never forward the upgrade, so a failed attempt is repeated only after this long. */
+const REOPEN_MS = 60_000;
 
 /**
  * Keeps a call stream to one server while there are calls for it. The stream opens in the background, and
- * calls use their routes until it has answered a ping. A server or a proxy without streams therefore never
+ * calls use their routes until it has answered a ping. A proxy without streams therefore never
  * delays a call, and never makes its outcome unknown.
  */
 export class StreamKeeper {
   readonly #connection: Connection;
   readonly #timeoutMs: number;
-  readonly #upgrade = new OptionalCall();
   /** Includes a stream that is being tested, and retired streams that still wait for replies. */
   readonly #sockets = new Set<Socket>();
   #current: { readonly stream: CallStream; readonly credentials: Credentials } | undefined;
   #requests = 0;
   #isOpening = false;
+  #nextOpeningAt = 0;
 
   constructor(connection: Connection, timeoutMs: number) {
     this.#connection = connection;
@@ -58,7 +59,8 @@ export class StreamKeeper {
     const reply = await connection.ask(call, withinMs);
     if (reply.status !== 200 || this.#isOpening || this.#current !== undefined) return reply;
     this.#requests += 1;
-    if (this.#requests >= REQUESTS_BEFORE_OPENING && this.#upgrade.isOffered) void this.#open();
+    if (this.#requests >= REQUESTS_BEFORE_OPENING && performance.now() >= this.#nextOpeningAt)
+      void this.#open();
     return reply;
   }
 
@@ -74,7 +76,7 @@ export class StreamKeeper {
       this.#current = { stream, credentials };
     } catch {
       // If the cause affects the routes too, the next call reports it.
-      this.#upgrade.refused();
+      this.#nextOpeningAt = performance.now() + REOPEN_MS;
     } finally {
       this.#isOpening = false;
     }

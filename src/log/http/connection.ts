@@ -40,8 +40,6 @@ export interface Call {
   readonly path: string;
   readonly body?: string | Uint8Array;
   readonly contentType?: string;
-  /** The preferred content type of the response, if the server offers several. */
-  readonly accept?: string;
   /** Further request headers. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The body may take longer than the timeout to arrive, so the call waits while the server shows signs of life. */
@@ -59,8 +57,6 @@ export interface Call {
 export interface Reply {
   readonly status: number;
   readonly body: Buffer;
-  /** The server accepts request bodies that are compressed with Brotli. */
-  readonly acceptsBrotli?: boolean;
 }
 
 /** Starts looking for signs of life, each of which restarts a call's timeout. Returns a function that stops it. */
@@ -122,7 +118,6 @@ export class Connection {
     return new Promise<Reply>((resolve, reject) => {
       const chunks: Buffer[] = [];
       let status = 0;
-      let acceptsBrotli = false;
       let sending: Dispatcher.DispatchController | undefined;
       let late: Error | undefined;
       // If there is no connection yet, wait for the connect to fail: only that error proves that nothing was
@@ -137,16 +132,15 @@ export class Connection {
           sending = controller;
           if (late !== undefined) controller.abort(late);
         },
-        onResponseStart: (_, statusCode, headers) => {
+        onResponseStart: (_, statusCode) => {
           this.#hasAnswered = true;
           status = statusCode;
-          acceptsBrotli = headers['accept-encoding'] === 'br';
         },
         onResponseData: (_, chunk) => {
           timer?.refresh();
           chunks.push(chunk);
         },
-        onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks), acceptsBrotli }),
+        onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
         onResponseError: (_, error) => reject(this.#explainHangUp(call, error)),
       });
     }).finally(() => {
@@ -169,12 +163,11 @@ export class Connection {
   }
 
   #requestOptions(call: Call) {
-    const { path, body, timeoutMs, timeoutFactor, accept, contentType = 'application/json' } = call;
+    const { path, body, timeoutMs, timeoutFactor, contentType = 'application/json' } = call;
     const { token } = this.credentials();
     if (token !== undefined && this.#isOverheard) throw overheard(this.#origin);
     const headers = {
       ...call.headers,
-      ...(accept === undefined ? {} : { accept }),
       ...(body === undefined ? {} : { 'content-type': contentType }),
       ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
     };

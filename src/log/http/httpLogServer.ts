@@ -6,7 +6,6 @@ import { Descriptors } from '../../core/codec/descriptor.ts';
 import { serverStatusSchema } from '../../core/codec/shapes.ts';
 import { chunked } from '../../core/compare.ts';
 import type { Descriptor } from '../../core/descriptor.ts';
-import { NotOffered } from '../../core/errors.ts';
 import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { ClusterId, LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
@@ -82,9 +81,7 @@ export class HttpLogServer implements LogServer {
   readonly #statuses = new Batcher<null, ServerStatus>({
     send: async (askers) => {
       const call = this.#reading('status', '/v1/status');
-      const reply = await this.#transport.ask(call);
-      this.#repairs.acceptsBrotli = reply.acceptsBrotli === true;
-      const status = decode(call, serverStatusSchema, reply);
+      const status = decode(call, serverStatusSchema, await this.#transport.ask(call));
       return askers.map(() => status);
     },
     weigh: () => 0,
@@ -225,17 +222,6 @@ export class HttpLogServer implements LogServer {
     return decodeAnswer(call, localTailSchema, await this.#transport.ask(call));
   }
 
-  async read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
-    try {
-      return await this.#read(request);
-    } catch (error) {
-      // A server that does not know `givenUp` has never recorded an accepted loss, so a plain read returns
-      // the same.
-      if (!(error instanceof NotOffered) || request.givenUp !== true) throw error;
-      return await this.#read({ ...request, givenUp: false });
-    }
-  }
-
   async readMany(ranges: readonly LogletRange[]): Promise<StoredEntries[]> {
     const body = toJson({ ranges: ranges.slice(0, LOGLETS_PER_CALL) });
     const call = { ...this.#reading('readMany', '/v1/readMany'), body };
@@ -244,7 +230,7 @@ export class HttpLogServer implements LogServer {
       .map(({ mark, entries }) => ({ entries, knownCommitted: mark }));
   }
 
-  async #read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
+  async read(request: Parameters<LogServer['read']>[0]): ReturnType<LogServer['read']> {
     const { logletId, from, to, maxBytes, uncommitted = false, givenUp, stripe } = request;
     const query = { from, to, maxBytes, uncommitted, givenUp: givenUp || undefined, stripe };
     const call = this.#reading('read', logletPath(logletId, 'entries', query));

@@ -1,25 +1,19 @@
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { attempt, isPortError, NotOffered, type PortError } from '../../core/errors.ts';
+import { attempt, isPortError, type PortError } from '../../core/errors.ts';
 import type { LogId, LogletId, ServerId } from '../../core/ids.ts';
 import { TaskPool, toArray } from '../../system/concurrency.ts';
 import type { InventoryItem, InventoryQuery } from '../logServer.ts';
-import { decodeInventory, INVENTORY_TYPE } from '../wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../wire/inventory/decode.ts';
 import {
   EXCEPTED_PER_REQUEST,
   type InventoryRequest,
   KNOWN_PAGES_PER_REQUEST,
   LOGS_PER_REQUEST,
-  PAGED_INVENTORY_TYPE,
 } from '../wire/inventory/format.ts';
-import { inventoryItemSchema } from '../wire/logServer.ts';
-import { Batcher, OptionalCall } from './batches.ts';
-import { type Call, splitLines } from './connection.ts';
-import { broken, decodeText, describeError, type Transport } from './transport.ts';
+import { Batcher } from './batches.ts';
+import { broken, describeError, type Transport } from './transport.ts';
 
-/** Room for a loglet with the largest descriptor. */
-const LINE_CHARS = 16 * 1024 * 1024;
 const STREAMS_AT_A_TIME = 8;
 
 /**
@@ -30,8 +24,6 @@ export class Inventories {
   readonly #subject: string;
   readonly #transport: Transport;
   readonly #descriptors: Descriptors;
-  readonly #paged = new OptionalCall();
-  readonly #excepting = new OptionalCall();
   #pages: Pages = new Map();
   readonly #logs = new Batcher<LogId, InventoryItem[] | PortError>({
     send: (logIds) => this.#readLogs(logIds),
@@ -52,14 +44,8 @@ export class Inventories {
   read({ except = [], ...query }: InventoryQuery): AsyncIterable<InventoryItem> {
     const { logId, checkMs } = query;
     if (logId === undefined || checkMs !== undefined) return this.#readAlone(query);
-    return except.length === 0 ? this.#readLog(logId) : this.#readLogExcept(logId, except);
-  }
-
-  /** A server of release 0.4.0 or earlier cannot leave loglets out. */
-  async *#readLogExcept(logId: LogId, except: readonly LogletId[]): AsyncIterable<InventoryItem> {
-    const request = { logIds: [logId], except: encodeExcepted(except) };
-    const items = await this.#excepting.use(() => toArray(this.#readPaged(request, new Map(), new Map())));
-    yield* items ?? this.#readLog(logId);
+    if (except.length === 0) return this.#readLog(logId);
+    return this.#request({ logIds: [logId], except: encodeExcepted(except) });
   }
 
   async *#readLog(logId: LogId): AsyncIterable<InventoryItem> {
@@ -70,20 +56,18 @@ export class Inventories {
 
   async #readLogs(logIds: readonly LogId[]): Promise<(InventoryItem[] | PortError)[]> {
     const inventories: InventoryItem[][] = [];
-    if (this.#paged.isOffered && logIds.length > 1) {
-      const items = this.#readPaged({ logIds: [...logIds] }, new Map(), new Map());
+    if (logIds.length > 1) {
+      const items = this.#request({ logIds: [...logIds] });
       const error = await attempt(() => collect(items, inventories));
       if (error === undefined) return inventories;
-      if (error instanceof NotOffered) this.#paged.refused();
       // A damaged record of one log ends the whole response, so the logs are then requested separately.
-      else if (inventories.length === 0 && error.failure !== 'corrupt') throw error;
+      if (inventories.length === 0 && error.failure !== 'corrupt') throw error;
     }
     const readOne = (logId: LogId) => toArray(this.#readAlone({ logId }));
     return await TaskPool.each(logIds, STREAMS_AT_A_TIME, (logId) => attempt(() => readOne(logId)));
   }
 
   async *#readAlone(query: InventoryQuery): AsyncIterable<InventoryItem> {
-    if (!this.#paged.isOffered) return yield* this.#readPlain(query);
     const { logId, checkMs } = query;
     const known: Pages = logId === undefined ? this.#pages : new Map();
     const received: Pages = new Map();
@@ -92,46 +76,25 @@ export class Inventories {
       checkMs,
       known: [...known.keys()].slice(0, KNOWN_PAGES_PER_REQUEST),
     });
-    try {
-      yield* this.#readPaged(request, known, received);
-      if (logId === undefined) this.#pages = received;
-    } catch (error) {
-      // The server rejects the request before it sends any item.
-      if (!(error instanceof NotOffered)) throw error;
-      this.#paged.refused();
-      yield* this.#readPlain(query);
-    }
+    yield* this.#request(request, known, received);
+    if (logId === undefined) this.#pages = received;
   }
 
-  #readPaged(request: InventoryRequest, known: Pages, received: Pages): AsyncIterable<InventoryItem> {
-    const call = { subject: this.#subject, path: '/v1/inventory', body: JSON.stringify(request) };
-    return this.#readChecked(call, request.logIds?.length ?? 1, { known, received });
-  }
-
-  /** Reads an inventory from a server of release 0.2.0 or earlier. */
-  #readPlain(query: InventoryQuery): AsyncIterable<InventoryItem> {
-    const parameters = Object.entries(query).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
-    const path = `/v1/inventory?${parameters.join('&')}`;
-    const call = { subject: this.#subject, path, accept: INVENTORY_TYPE };
-    return this.#readChecked(call, 1, { known: new Map(), received: new Map() });
-  }
-
-  /** Yields the items of a response, and throws unless it consists of `expected` complete inventories. */
-  async *#readChecked(
-    call: Call,
-    expected: number,
-    pages: { readonly known: Pages; readonly received: Pages },
+  /** Yields the items of the response, and throws unless it has one complete inventory for each requested log. */
+  async *#request(
+    request: InventoryRequest,
+    known: Pages = new Map(),
+    received: Pages = new Map(),
   ): AsyncIterable<InventoryItem> {
-    const { contentType, chunks } = await this.#transport.stream(call);
-    const descriptors = this.#descriptors;
-    const order = new ItemOrder(expected);
+    const call = { subject: this.#subject, path: '/v1/inventory', body: JSON.stringify(request) };
+    const chunks = await this.#transport.stream(call);
+    const order = new ItemOrder(request.logIds?.length ?? 1);
     try {
-      let items: AsyncIterable<InventoryItem>;
-      if (contentType === PAGED_INVENTORY_TYPE)
-        items = decodePagedInventory(chunks, { descriptors, ...pages });
-      else if (contentType === INVENTORY_TYPE) items = decodeInventory(chunks, descriptors);
-      else items = decodeLines(call, chunks);
-      for await (const item of items) {
+      for await (const item of decodePagedInventory(chunks, {
+        descriptors: this.#descriptors,
+        known,
+        received,
+      })) {
         order.check(item);
         yield item;
       }
@@ -149,10 +112,6 @@ function encodeExcepted(ids: readonly LogletId[]): string {
   const text = exceptedTexts.get(ids) ?? ids.slice(0, EXCEPTED_PER_REQUEST).join(' ');
   exceptedTexts.set(ids, text);
   return text;
-}
-
-async function* decodeLines(call: Call, chunks: AsyncIterable<Uint8Array>): AsyncIterable<InventoryItem> {
-  for await (const line of splitLines(chunks, LINE_CHARS)) yield decodeText(call, inventoryItemSchema, line);
 }
 
 /** Appends the inventories of a response to `inventories`. Each of them opens with the server. */

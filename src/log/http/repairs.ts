@@ -11,10 +11,8 @@ import { encodeRepair } from './repairFrames.ts';
 import type { Transport } from './transport.ts';
 import { decodeAnswer } from './transport.ts';
 
-/** Sends entries to the sealed copies of one server, compressed if it accepts that. */
+/** Sends entries to the sealed copies of one server, compressed if that makes them smaller. */
 export class Repairs {
-  /** From the server's last reply to `status` or `repair`. */
-  acceptsBrotli = false;
   readonly #subject: string;
   readonly #transport: Transport;
   /** How long the server may hold a repair that has overtaken its predecessor. */
@@ -45,13 +43,7 @@ export class Repairs {
       changes: true,
       isUpload: true,
     };
-    const reply = await this.#transport.ask(call).catch((error: unknown) => {
-      // An earlier release may have taken the server's place.
-      this.acceptsBrotli = false;
-      throw error;
-    });
-    this.acceptsBrotli = reply.acceptsBrotli === true;
-    return decodeAnswer(call, logletStateSchema, reply);
+    return decodeAnswer(call, logletStateSchema, await this.#transport.ask(call));
   }
 
   async measure(entries: readonly Entry[]): Promise<number> {
@@ -60,7 +52,7 @@ export class Repairs {
 
   async #encode(entries: readonly Entry[]): Promise<{ readonly body: Buffer; readonly encoding?: 'br' }> {
     const frame = encodeRepair(entries);
-    const compressed = this.acceptsBrotli ? await frame.compress() : undefined;
+    const compressed = await frame.compress();
     return compressed === undefined ? { body: frame.plain } : { body: compressed, encoding: 'br' };
   }
 }

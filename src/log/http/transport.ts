@@ -1,11 +1,10 @@
 import { z } from 'zod';
 import { tryDecodeJson } from '../../core/codec/chain.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
-import { messageOf, NotOffered, PortError, UnexpectedReply } from '../../core/errors.ts';
+import { messageOf, PortError, UnexpectedReply } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { describeBareStatus, isBackendDown } from '../../system/network.ts';
 import type { Answer } from '../logServer.ts';
-import { isUnsupportedCall, upgradeDamageLists } from '../wire/earlierReplies.ts';
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
 import { StreamKeeper } from './callStream.ts';
 import { type Call, Connection, type ConnectionOptions, type Reply, toFailure } from './connection.ts';
@@ -125,15 +124,13 @@ export class Transport {
   }
 
   /** Resolves once the response headers have arrived, and streams the body in chunks. */
-  async stream(
-    call: Call,
-  ): Promise<{ readonly contentType: string; readonly chunks: AsyncIterable<Uint8Array> }> {
+  async stream(call: Call): Promise<AsyncIterable<Uint8Array>> {
     if (this.#silence?.lasts) throw unsent(call);
     try {
       await this.#checkVersion(call, this.#connection);
-      const { statusCode, headers, body } = await this.#connection.request(call);
+      const { statusCode, body } = await this.#connection.request(call);
       if (statusCode !== 200) throw refused(call, statusCode, await body.text());
-      return { contentType: String(headers['content-type'] ?? ''), chunks: this.#chunks(call, body) };
+      return this.#chunks(call, body);
     } catch (error) {
       throw this.#failed(call, error);
     }
@@ -246,11 +243,6 @@ function refused(call: Call, status: number, text: string): PortError {
   const message = reason?.message ?? describeBareStatus(status, 'LogServer');
   if (status === 401 || status === 403) return new PortError('denied', { subject, message });
   if (reason?.code === 'corrupt') return new PortError('corrupt', { subject, message });
-  if (reason !== undefined && isUnsupportedCall(status, reason))
-    return new NotOffered({
-      subject,
-      message: 'the LogServer runs an older version that does not support this request',
-    });
   // With 503 or 4xx, the server rejected the request before executing it. Any other failure may have come
   // later.
   const nothingDone = status === 503 || (status >= 400 && status < 500);
@@ -285,17 +277,14 @@ export function answerAlike<T>(call: Call, schema: z.ZodType<T>, reply: Reply): 
   return answers.take(text, () => decodeAnswer(call, schema, reply)) as Answer<T>;
 }
 
-export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
-  return decodeText(call, schema, reply.body.toString());
-}
-
 /** Roughly the length of the state of one loglet. A response can hold a thousand. */
 const CHARS_PER_USE = 2_048;
 
-export function decodeText<T>(call: Call, schema: z.ZodType<T>, text: string): T {
+export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
+  const text = reply.body.toString();
   try {
     const uses = Math.ceil(text.length / CHARS_PER_USE);
-    return compiled(schema, uses).parse(JSON.parse(upgradeDamageLists(text)));
+    return compiled(schema, uses).parse(JSON.parse(text));
   } catch (error) {
     throw broken(call, describeError(error));
   }

@@ -1,11 +1,10 @@
 import type { Segment } from '../../core/chain.ts';
-import { attempt, isPortError, NotOffered, PortError } from '../../core/errors.ts';
-import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import { attempt, isPortError, PortError } from '../../core/errors.ts';
+import type { Position, ServerId } from '../../core/ids.ts';
 import { stripeAt } from '../../core/stripes.ts';
-import { askAll, REFUSED } from '../askAll.ts';
+import { REFUSED } from '../askAll.ts';
 import type { AppendOutcome, LogServer } from '../logServer.ts';
 import { NativeLoglet, refusalOfEnded, sequencerServer } from './native.ts';
-import type { Servers } from './stores.ts';
 
 /**
  * A loglet whose positions go round-robin over several stripes, each with its own sequencer (protocol §12).
@@ -66,19 +65,4 @@ export function appendParts(
     });
     Promise.all(sent).then(() => resolve({ outcome: 'acknowledged', from }), reject);
   });
-}
-
-/**
- * Lists the servers whose release predates striped loglets. Such a server can store neither
- * a striped loglet nor the records that later loglets keep of it.
- */
-export async function findOutdatedServers(servers: Servers, unusedId: LogletId): Promise<ServerId[]> {
-  const replies = await askAll<unknown>(
-    servers,
-    servers.keys(),
-    async (server) => (await server.reserve?.(unusedId, 1)) ?? { ok: true, value: undefined },
-  );
-  return replies.flatMap((reply) =>
-    reply.kind === 'nothing' && reply.error instanceof NotOffered ? [reply.serverId] : [],
-  );
 }

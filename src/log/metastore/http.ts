@@ -14,13 +14,11 @@ import { toJson } from '../../core/codec/common.ts';
 import {
   DrError,
   messageOf,
-  NotOffered,
   PORT_FAILURES,
   PortError,
   UnexpectedReply,
   UnknownVersion,
 } from '../../core/errors.ts';
-import { compareMoments } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { RegisterLimit } from '../../core/registerSize.ts';
 import { describeBareStatus, isBackendDown } from '../../system/network.ts';
@@ -35,7 +33,6 @@ import {
 } from '../http/connection.ts';
 import { isTooOld, NEWEST_METASTORE_ROUTE, oldMetaStoreServer, VersionCheck } from '../http/versionCheck.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
-import { holds } from './sameCluster.ts';
 import { ShortHistories } from './shortHistories.ts';
 
 interface HttpMetaStoreOptions extends Pick<ConnectionOptions, 'url' | 'credentials'> {
@@ -83,8 +80,9 @@ export class HttpMetaStore implements MetaStore {
 
   async marks(): Promise<ReadonlyMap<LogId, string>> {
     const call = { subject: 'list', path: '/v1/logs?marks' };
-    const { logs, marks = [] } = await this.#ask(logListReplySchema, call);
-    return new Map(logs.map((logId, index) => [logId, marks[index] ?? '']));
+    const { logs, marks } = await this.#ask(logListReplySchema, call);
+    if (marks?.length !== logs.length) throw broken(call, 'it does not have one mark for each log');
+    return new Map(logs.map((logId, index) => [logId, marks[index] as string]));
   }
 
   async compareAndSet(
@@ -109,8 +107,7 @@ export class HttpMetaStore implements MetaStore {
     const short = after && (await this.#histories.read(logId, after));
     if (short) return yield* short;
     const query = after === undefined ? '' : `?after=${encodeURIComponent(toJson(after))}`;
-    const chains = this.#chains({ subject: `history ${logId}`, path: `${pathOf(logId)}/history${query}` });
-    yield* after === undefined ? chains : skipThrough(after, chains);
+    yield* this.#chains({ subject: `history ${logId}`, path: `${pathOf(logId)}/history${query}` });
   }
 
   async getRestore(): Promise<string | undefined> {
@@ -167,8 +164,6 @@ export class HttpMetaStore implements MetaStore {
     const send = async (call: Call): Promise<Reply> => {
       const reply = await this.#send(call);
       if (call.path !== batch.path || reply.status === 200) return reply;
-      if (reply.status === 404)
-        throw new NotOffered({ subject: name, message: 'the server accepts no batches' });
       throw refused(call, reply.status, reply.body.toString());
     };
     return batchCalls({ batch, send, broken });
@@ -185,7 +180,7 @@ export class HttpMetaStore implements MetaStore {
         if (!line.ok) throw broken(call, line.problem);
         if ('end' in line.value) return;
         if ('failure' in line.value) throw refused(call, 200, toJson({ error: line.value }));
-        if ('chain' in line.value) yield line.value.chain;
+        yield line.value.chain;
       }
       throw new PortError('unavailable', { subject: call.subject, message: 'the answer was truncated' });
     } catch (error) {
@@ -193,24 +188,6 @@ export class HttpMetaStore implements MetaStore {
       throw toFailure(call, error);
     }
   }
-}
-
-/**
- * A server of release 0.1.0 ignores `after` and sends the whole history. Values that are older than
- * `after` are therefore held back until it is clear whether `after` itself follows them. If it does not, the
- * server has applied the filter.
- */
-async function* skipThrough(after: ChainIdentity, chains: AsyncIterable<Chain>): AsyncIterable<Chain> {
-  let held: Chain[] = [];
-  for await (const chain of chains) {
-    if (holds(chain, after)) held = [];
-    else if (compareMoments(chain, after) < 0) held.push(chain);
-    else {
-      yield* held.splice(0);
-      yield chain;
-    }
-  }
-  yield* held;
 }
 
 /** Judges the reply to `NEWEST_METASTORE_ROUTE`. Only the server's own reply shows whether it has the route. */

@@ -3,7 +3,7 @@ import type { Chain, ChainIdentity, Segment } from '../../core/chain.ts';
 import { leanChainSchema, tryDecodeJson } from '../../core/codec/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
 import type { LogId } from '../../core/ids.ts';
-import { Batcher, OptionalCall } from '../http/batches.ts';
+import { Batcher } from '../http/batches.ts';
 import type { Call, Reply } from '../http/connection.ts';
 import { decodeBatchLines } from '../wire/batch.ts';
 
@@ -52,7 +52,6 @@ interface Query {
 /** The client of the route. Concurrent reads share a request. */
 export class ShortHistories {
   readonly #send: (call: Call) => Promise<Reply>;
-  readonly #route = new OptionalCall();
   readonly #queries = new Batcher<Query, Chain[] | null>({
     send: (calls) => this.#ask(calls),
     weigh: () => 1 / LOGS_PER_REQUEST,
@@ -66,8 +65,8 @@ export class ShortHistories {
    * Returns the values after `after`. On `null`, the caller must use the stream, which also explains any
    * refusal or damage. Throws only if the server does not answer.
    */
-  async read(logId: LogId, after: ChainIdentity): Promise<Chain[] | null> {
-    return this.#route.isOffered ? await this.#queries.ask({ logId, body: after }) : null;
+  read(logId: LogId, after: ChainIdentity): Promise<Chain[] | null> {
+    return this.#queries.ask({ logId, body: after });
   }
 
   async #ask(calls: readonly Query[]): Promise<(Chain[] | null)[]> {
@@ -77,9 +76,6 @@ export class ShortHistories {
       body: toJson({ calls }),
     });
     const lines = reply.status === 200 ? decodeBatchLines(reply.body) : undefined;
-    if (lines?.length === calls.length) return lines.map(decodeShortHistory);
-    // Release 0.4.0 lacks the route, and a proxy may not forward it.
-    this.#route.refused();
-    return calls.map(() => null);
+    return lines?.length === calls.length ? lines.map(decodeShortHistory) : calls.map(() => null);
   }
 }

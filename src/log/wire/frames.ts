@@ -8,7 +8,6 @@ import { type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
 import type { LogletState } from '../../core/logletState.ts';
 import type { InventoryItem } from '../logServer.ts';
-import { upgradeDamageLists } from './earlierReplies.ts';
 import { FramedEntry } from './framedEntry.ts';
 import { inventoryItemSchema } from './logServer.ts';
 
@@ -166,20 +165,12 @@ export function encodeInventoryLoglet({ logletId, state, descriptor }: StoredLog
   return encodeRecord(LOGLET, [length, text, descriptor]);
 }
 
-/** Throws `PortError` `corrupt` for an invalid record. A truncated final record is dropped. */
-export async function* decodeInventory(
-  chunks: AsyncIterable<Uint8Array>,
-  descriptors: Descriptors,
-): AsyncIterable<InventoryItem> {
-  for await (const record of splitRecords(chunks)) yield decodeItem(record, descriptors);
-}
-
 interface InventoryRecord {
   readonly kind: number;
   readonly body: Buffer;
 }
 
-/** Yields the records of a stream, after verifying their checksums. */
+/** Yields the records of a stream, after verifying their checksums. A truncated final record is dropped. */
 export async function* splitRecords(chunks: AsyncIterable<Uint8Array>): AsyncIterable<InventoryRecord> {
   let rest = Buffer.alloc(0);
   for await (const chunk of chunks) {
@@ -208,7 +199,7 @@ export function decodeItem({ kind, body }: InventoryRecord, descriptors: Descrip
   if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record has the unknown kind ${kind}`);
   const split = 4 + body.readUInt32BE(0);
   const { state, logletId, descriptorDigest } = descriptors.copy(
-    upgradeDamageLists(body.toString('utf8', 4, split)),
+    body.toString('utf8', 4, split),
     body.subarray(split),
   );
   // Report the loglet as existing but damaged, because one damaged record must not abort the inventory.

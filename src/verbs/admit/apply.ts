@@ -6,7 +6,6 @@ import type { ServerId } from '../../core/ids.ts';
 import { listKnownLogs } from '../../core/missingLogs.ts';
 import { plural } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import { admitTo } from '../../engines/native/load/emptyServers.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import { askAll, describeReplies } from '../../log/askAll.ts';
 import { recordLog } from '../../log/client/recordLog.ts';
@@ -75,7 +74,7 @@ async function admit(
   if (generation === undefined || storeId === undefined)
     throw new Error(`a plan to admit ${id} names no store`);
   const [reply] = await askAll(cluster.logServers, [id], (server) =>
-    admitTo(server, { clusterId: cluster.clusterId, generation, storeId }),
+    server.admit(generation, storeId, cluster.clusterId),
   );
   if (reply?.kind === 'yes') return;
   // Another operator may have admitted the store, or a recovery may have fenced it in the meantime.

@@ -7,11 +7,11 @@ import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.
 import { isPortError } from '../../../src/core/errors.ts';
 import type { InventoryItem } from '../../../src/log/logServer.ts';
 import {
-  decodeInventory,
   encodeInventoryItem,
   encodeInventoryLoglet,
   type StoredLoglet,
 } from '../../../src/log/wire/frames.ts';
+import { decodePagedInventory } from '../../../src/log/wire/inventory/decode.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 
@@ -49,7 +49,12 @@ async function decoded(
     for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
   };
   const items: InventoryItem[] = [];
-  for await (const item of decodeInventory(chunks(), descriptors)) items.push(item);
+  for await (const item of decodePagedInventory(chunks(), {
+    descriptors,
+    known: new Map(),
+    received: new Map(),
+  }))
+    items.push(item);
   return items;
 }
 

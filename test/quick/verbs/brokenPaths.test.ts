@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { lastSegment } from '../../../src/core/chain.ts';
 import type { Durability } from '../../../src/core/durability.ts';
-import { NotOffered, PortError, type PortFailure } from '../../../src/core/errors.ts';
+import { PortError, type PortFailure } from '../../../src/core/errors.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
 import { type Cluster, requireRegister } from '../../../src/engines/native/cluster.ts';
 import { NO_ANSWERS } from '../../../src/guide/choose.ts';
@@ -29,7 +29,6 @@ function failing(server: LogServer, error: Error, calls?: readonly string[]): Lo
 }
 
 const failure = (kind: PortFailure) => new PortError(kind, { subject: 'call', message: 'it failed' });
-const NOT_OFFERED = new NotOffered({ subject: 'call', message: 'it is too old' });
 
 /** The faults at the address of a peer, keyed by how `assess` describes them. */
 const FAULTS: Record<string, (peer: LogServer, cluster: TestCluster) => LogServer | undefined> = {
@@ -106,23 +105,12 @@ describe('a sequencer that cannot reach its members', () => {
 });
 
 describe('a server that cannot probe its peers', () => {
-  it('is asked which peers answer it, if its release can report that', async () => {
+  it('leaves appends unknown if it does not answer', async () => {
     const { cluster } = await start(ALL);
-    const ops = withFailingCalls(cluster, NOT_OFFERED, ['probePeers']);
-    expect(await assess(ops)).toMatchObject({ verdict: 'ok', logs: [{ writable: true }] });
-    breakPaths(cluster, () => true, 'cannot reach');
-    expect(await assess(ops)).toMatchObject({ verdict: 'attention', logs: [{ writable: false }] });
-  });
-
-  it.each([
-    ['runs an earlier release', NOT_OFFERED, 'ok'],
-    ['does not answer', failure('unavailable'), 'attention'],
-  ])('leaves appends unknown if it %s', async (_, error, verdict) => {
-    const { cluster } = await start(ALL);
-    const assessment = await assess(withFailingCalls(cluster, error, ['probePeers', 'reachPeers']));
-    expect(assessment).toMatchObject({ verdict, logs: [{ taking: 'not examined' }] });
+    const assessment = await assess(withFailingCalls(cluster, failure('unavailable'), ['probePeers']));
+    expect(assessment).toMatchObject({ verdict: 'attention', logs: [{ taking: 'not examined' }] });
     expect(assessment.findings.map(({ code }) => code)).toContain('LOG_NOT_EXAMINED');
-    expect(holds({ writable: true }, { assessment, ...NO_ANSWERS })).toBe(verdict === 'ok');
+    expect(holds({ writable: true }, { assessment, ...NO_ANSWERS })).toBe(false);
     expect(assessText(assessment)).not.toMatch(/takes (no )?appends/);
   });
 });

@@ -49,7 +49,7 @@ export const NOTES = {
     meaning:
       'On Restate, a log uses an unreplicated loglet, whose records vlog-dr cannot examine or recover. ' +
       'On a native cluster, a sequencer did not report whether it reaches its members, so appends may fail. ' +
-      "That is a warning, unless the server's release is too old for the check.",
+      'That is a warning.',
     summary: 'A log could not be examined.',
     remedy: 'Check the load of the servers that did not answer, and the network path to them.',
   },

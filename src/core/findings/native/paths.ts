@@ -13,12 +13,9 @@ export interface FailedRequest {
 }
 
 /** Why a server gave no report about its peers. */
-type NoReport = 'too old' | 'no answer' | FailedRequest;
+type NoReport = 'no answer' | FailedRequest;
 
-/**
- * What one server reported about its peers: the problem of each peer that it cannot use. `too old` means that
- * its release cannot probe peers.
- */
+/** What one server reported about its peers: the problem of each peer that it cannot use. */
 export type PeerReport = ReadonlyMap<ServerId, PathProblem> | NoReport;
 
 /** A connection that the sequencer on one server needs to another server. */

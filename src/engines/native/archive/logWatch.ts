@@ -70,7 +70,7 @@ export class LogWatch {
     const marks = await this.#deps.cluster.metaStore.marks();
     if (marks.size === 0 || [...marks.keys()].some((logId) => !this.logs.has(logId)))
       await this.#awaitRestore();
-    const moved = [...marks].filter(([logId, mark]) => mark === '' || mark !== this.#marks.get(logId));
+    const moved = [...marks].filter(([logId, mark]) => mark !== this.#marks.get(logId));
     await mapLimit(moved, async ([logId, mark]) => {
       this.#marks.delete(logId);
       if (await this.#readRegister(logId)) this.#marks.set(logId, mark);

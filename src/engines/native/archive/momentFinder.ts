@@ -1,5 +1,4 @@
 import { largest } from '../../../core/compare.ts';
-import { NotOffered } from '../../../core/errors.ts';
 import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import type { Moment, MomentLog } from '../../../repository/native/moments/moment.ts';
@@ -132,10 +131,7 @@ export class MomentFinder {
       if (before && log.layout) logs.set(log.logId, { ...before, layout: log.layout });
     };
     const pausing = early.length === 0 ? this.#pause(busy) : this.#pauseAndRead(early, read, busy);
-    const paused = await pausing.catch((error: unknown) => {
-      // The entries of a server that is too old to pause are archived all the same.
-      if (!(error instanceof NotOffered)) throw error;
-    });
+    const paused = await pausing;
     if (paused === undefined) return undefined;
     const { tails, at, pauseMs } = paused;
     const fixed = new Set<LogId>();

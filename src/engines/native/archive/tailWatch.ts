@@ -1,6 +1,6 @@
 import { endOfSegment, type Segment } from '../../../core/chain.ts';
 import { grouped, largest } from '../../../core/compare.ts';
-import { attempt, isPortError, NotOffered } from '../../../core/errors.ts';
+import { attempt, isPortError } from '../../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { committedLowerBound, inferTailWithoutSeal } from '../../../core/tail.ts';
@@ -89,7 +89,6 @@ class ServerWatch {
   readonly #server: LogServer;
   #cursor: string | undefined;
   #isProbing = false;
-  #offersTails = true;
 
   constructor(server: LogServer) {
     this.#server = server;
@@ -116,17 +115,10 @@ class ServerWatch {
     this.#isProbing = false;
     // Any other error, such as the refusal of an old server, is thrown by the next poll.
     this.isFailing = status.status === 'rejected' && isPortError(status.reason);
-    // The server may have been down for an upgrade.
-    this.#offersTails = true;
   }
 
   async #ask(logletIds: readonly LogletId[], since: string | undefined): Promise<Tails> {
-    try {
-      if (this.#offersTails && this.#server.tails) return await this.#server.tails(logletIds, since);
-    } catch (error) {
-      if (!(error instanceof NotOffered)) throw error;
-      this.#offersTails = false;
-    }
+    if (this.#server.tails) return await this.#server.tails(logletIds, since);
     const loglets = (await this.#server.states(logletIds)).map(({ logletId, answer }) => ({
       logletId,
       ...toCopyTail(answer.ok ? answer.value : undefined),

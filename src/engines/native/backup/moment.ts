@@ -1,5 +1,5 @@
 import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
-import { attempt, DrError, isPortError, NotOffered } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
 import { findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
@@ -119,9 +119,6 @@ export async function pauseAll(
       const own = loglets.filter(({ sequencer }) => sequencer?.serverId === server.serverId);
       return { ok: true, value: own.length === 0 ? [] : await ask(server, own.map(idOf)) };
     });
-    // Retrying cannot help if a server is too old to pause.
-    for (const reply of replies)
-      if (reply.kind === 'nothing' && reply.error instanceof NotOffered) throw reply.error;
     return valuesIn(replies).flat();
   };
   const startedAt = clock.now();

@@ -62,7 +62,7 @@ export async function writeCopies(
   return replies;
 }
 
-/** A server that has refused an early request gets this many more one at a time. Earlier releases never wait. */
+/** A server that has refused an early request gets this many more one at a time. */
 const TURNS_AFTER_GAP = 16;
 
 /** Sends the chunks of one copy in order. Once one has failed, all later ones have that failure. */

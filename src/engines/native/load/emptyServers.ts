@@ -103,11 +103,7 @@ export async function admitStores(
 ): Promise<void> {
   await TaskPool.each(stores, stores.length, async ({ server: id, storeId }) => {
     const replies = await askAll(logServers, [id], async (server) =>
-      admitTo(server, {
-        clusterId,
-        generation: FIRST_GENERATION,
-        storeId: (await findMovedStore(server, clusterId)) ?? storeId,
-      }),
+      server.admit(FIRST_GENERATION, (await findMovedStore(server, clusterId)) ?? storeId, clusterId),
     );
     if (valuesIn(replies).length > 0) return;
     throw refusal(replies[0]?.kind === 'no' ? 'E_PLAN_OUT_OF_DATE' : 'E_UNREACHABLE', {
@@ -122,13 +118,4 @@ async function findMovedStore(server: LogServer, clusterId: ClusterId): Promise<
   return isEnsemble(status) && status.clusterId === clusterId && status.pledged === 0
     ? status.storeId
     : undefined;
-}
-
-/** The id is sent only to a store that has another one, because servers of earlier releases reject the field. */
-export async function admitTo(
-  server: LogServer,
-  { clusterId, generation, storeId }: Required<Pick<ServerStatus, 'clusterId' | 'generation' | 'storeId'>>,
-): ReturnType<LogServer['admit']> {
-  const isMoving = (await server.status()).clusterId !== clusterId;
-  return await server.admit(generation, storeId, isMoving ? clusterId : undefined);
 }

@@ -32,10 +32,7 @@ export async function withSightings(cluster: Cluster, observation: Observation):
   };
 }
 
-/**
- * Asks the `witnesses` which of the `unreachable` servers they can reach. A server of an earlier release
- * cannot answer this.
- */
+/** Asks the `witnesses` which of the `unreachable` servers they can reach. */
 async function findSightings(
   { logServers, clusterId }: Servers,
   { unreachable, witnesses }: Record<'unreachable' | 'witnesses', readonly ServerId[]>,

@@ -1,10 +1,10 @@
-import { attempt, isPortError, NotOffered, type PortError } from '../../../core/errors.ts';
+import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
 import type { ClusterState } from '../../../core/findings/native/clusterState.ts';
 import { pathsToProbe } from '../../../core/findings/native/lastLoglet.ts';
 import type { PathProblem, PeerReport } from '../../../core/findings/native/paths.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
-import type { LogServer, ProbedPeer, ReachedPeer } from '../../../log/logServer.ts';
+import type { LogServer, ProbedPeer } from '../../../log/logServer.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { Cluster } from '../cluster.ts';
 
@@ -33,17 +33,17 @@ async function askAboutPeers(
   server: LogServer | undefined,
   peers: readonly ServerStatus[],
 ): Promise<PeerReport> {
-  if (server === undefined) return 'no answer';
   const ids = peers.map(({ serverId }) => serverId);
-  const probed = await attempt(async () => server.probePeers?.(ids));
-  if (probed === undefined || probed instanceof NotOffered) return await askEarlierServer(server, peers);
+  const probed = await attempt(async () => server?.probePeers?.(ids));
+  if (probed === undefined) return 'no answer';
   if (isPortError(probed)) return explainMissingReport(probed);
-  return listProblems(peers, (peer) =>
-    judgeProbe(
-      peer,
-      probed.find(({ serverId }) => serverId === peer.serverId),
-    ),
-  );
+  const problems = new Map<ServerId, PathProblem>();
+  for (const peer of peers) {
+    const probe = probed.find(({ serverId }) => serverId === peer.serverId);
+    const problem = judgeProbe(peer, probe);
+    if (problem !== undefined) problems.set(peer.serverId, problem);
+  }
+  return problems;
 }
 
 function explainMissingReport(error: PortError): PeerReport {
@@ -56,36 +56,4 @@ function judgeProbe(expected: ServerStatus, probed: ProbedPeer | undefined): Pat
   if (probed === undefined) return 'unreachable';
   if (probed.outcome !== 'reached') return probed.outcome;
   return probed.incarnation === expected.incarnation ? undefined : 'other server';
-}
-
-/**
- * Releases 0.3.0 and 0.4.0 can only ask their peers for their status. They wait for one second, which a
- * first TLS handshake may exceed, so a missing peer is asked about twice.
- */
-async function askEarlierServer(server: LogServer, peers: readonly ServerStatus[]): Promise<PeerReport> {
-  const reached: ReachedPeer[] = [];
-  const find = ({ serverId }: ServerStatus) => reached.find((one) => one.serverId === serverId);
-  for (let round = 0; round < 2; round += 1) {
-    const missing = peers.filter((peer) => find(peer) === undefined).map(({ serverId }) => serverId);
-    const answer = missing.length === 0 ? [] : await attempt(() => server.reachPeers(missing));
-    if (isPortError(answer)) return answer instanceof NotOffered ? 'too old' : explainMissingReport(answer);
-    reached.push(...answer);
-  }
-  return listProblems(peers, (peer) => {
-    const found = find(peer);
-    if (found === undefined) return 'unreachable';
-    return found.storeId === peer.storeId ? undefined : 'other server';
-  });
-}
-
-function listProblems(
-  peers: readonly ServerStatus[],
-  findProblem: (peer: ServerStatus) => PathProblem | undefined,
-): PeerReport {
-  const problems = new Map<ServerId, PathProblem>();
-  for (const peer of peers) {
-    const problem = findProblem(peer);
-    if (problem !== undefined) problems.set(peer.serverId, problem);
-  }
-  return problems;
 }

@@ -1,4 +1,4 @@
-import { attempt, isPortError, NotOffered, type PortError } from '../../../core/errors.ts';
+import { attempt, isPortError, type PortError } from '../../../core/errors.ts';
 import { logId, logletId } from '../../../core/ids.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import { toArray } from '../../../system/concurrency.ts';
@@ -19,5 +19,5 @@ export async function findFailingRequest(server: LogServer): Promise<PortError |
     () => server.read({ logletId: NO_LOGLET, from: 0n, to: 1n }),
   ];
   const replies = await Promise.all(requests.map((request) => attempt(request)));
-  return replies.find((reply): reply is PortError => isPortError(reply) && !(reply instanceof NotOffered));
+  return replies.find((reply): reply is PortError => isPortError(reply));
 }

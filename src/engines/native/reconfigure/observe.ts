@@ -2,11 +2,10 @@ import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import type { Durability } from '../../../core/durability.ts';
 import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
-import { type LogId, logletId, type ServerId } from '../../../core/ids.ts';
+import type { LogId, ServerId } from '../../../core/ids.ts';
 import { isHosted } from '../../../core/logletKinds.ts';
 import { assertRoom } from '../../../core/registerSize.ts';
 import { findRolledBackTail, foreseenAtSeal, inferTail, tailAnswers } from '../../../core/tail.ts';
-import { listed } from '../../../core/text.ts';
 import {
   chooseSuccessor,
   probeServers,
@@ -15,7 +14,6 @@ import {
 } from '../../../log/client/reconfigure/provision.ts';
 import { contradicted } from '../../../log/client/reconfigure/seal.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
-import { findOutdatedServers } from '../../../log/loglets/striped.ts';
 import { type Cluster, logContext } from '../cluster.ts';
 import { readBackedUpEnd } from '../observe/backedUp.ts';
 import { registerToExtend } from '../registers/currentRegister.ts';
@@ -82,7 +80,6 @@ async function preview(
   const ctx = logContext(cluster, chain.logId);
   const live = await probeServers(ctx, chain.clusterId);
   stopIfLater(live, chain.generation);
-  if (request.kind === 'striped') await assertStripesSupported(cluster);
   try {
     // A policy change takes two reconfigurations: the first loglet allows the policy that the second one
     // uses. The same is true of a move to an ensemble that was configured after the last loglet was created.
@@ -95,15 +92,6 @@ async function preview(
     if (!(error instanceof DrError) || error.code !== 'E_NO_ADMISSIBLE_NODESET') throw error;
     return { problem: error.message.trim() };
   }
-}
-
-async function assertStripesSupported({ logServers, random }: Cluster): Promise<void> {
-  const outdated = await findOutdatedServers(logServers, logletId(random.ulid()));
-  if (outdated.length === 0) return;
-  throw refusal('E_VERSION_TOO_OLD', {
-    message: `Every LogServer must support striped loglets, but ${listed(outdated)} must be upgraded first.`,
-    context: { servers: outdated },
-  });
 }
 
 /**

@@ -117,7 +117,7 @@ export function addRoutes(server: HttpServer, node: LogServerNode, metrics: Regi
   });
 }
 
-/** This response header allows a client to compress the body of a repair (RFC 7694). */
+/** A client of 0.8.0 compresses the body of a repair only after it has seen this response header (RFC 7694). */
 const ACCEPTS_BROTLI = { 'accept-encoding': 'br' };
 const USUAL_COMPRESSION_RATIO = 4;
 

@@ -25,7 +25,6 @@ import type { Descriptor } from '../../../core/descriptor.ts';
 import { ignoreCorruption, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { LogTrim } from '../../../core/logletState.ts';
-import { upgradeDamageLists } from '../../wire/earlierReplies.ts';
 import { FramedEntry } from '../../wire/framedEntry.ts';
 import {
   type LogletRecord,
@@ -35,6 +34,7 @@ import {
   type ServerRecord,
   type View,
 } from '../store.ts';
+import { parseRecordJson } from './damageLists.ts';
 import { borrowEntryKey, EntryChecksums } from './entryChecksums.ts';
 import { copyValue } from './slabs.ts';
 
@@ -197,7 +197,7 @@ export function encodeDescriptor(descriptor: Descriptor): Buffer {
 export function decodeRecord<T>(key: string, stored: Buffer, schema: z.ZodType<T>): T {
   const body = soundBody(key, stored);
   try {
-    return compiled(schema).parse(JSON.parse(upgradeDamageLists(body.toString())));
+    return compiled(schema).parse(parseRecordJson(body.toString()));
   } catch (error) {
     throw new UnknownVersion(`store record ${key}`, error);
   }

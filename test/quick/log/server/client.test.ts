@@ -1,11 +1,10 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
-import { toJson } from '../../../../src/core/codec/common.ts';
 import { isPortError, type PortFailure } from '../../../../src/core/errors.ts';
 import { logletId, serverId, storeId } from '../../../../src/core/ids.ts';
 import { HttpLogServer } from '../../../../src/log/http/httpLogServer.ts';
-import { encodeFrame } from '../../../../src/log/wire/frames.ts';
+import { encodeFrame, encodeInventoryItem } from '../../../../src/log/wire/frames.ts';
 import { all, CLUSTER, entries, GENERATION, random } from '../../../support/contract/logServerWorld.ts';
 import { holdTimeOuts, LONG_MS } from '../../../support/timeOuts.ts';
 
@@ -189,15 +188,15 @@ test('rejects an inventory that is incomplete or has the wrong loglet count', as
     incarnation: random.uuid(),
     software: 'x',
   };
-  const lines = (...items: object[]) => items.map((item) => `${toJson(item)}\n`).join('');
+  const records = (...items: object[]) => Buffer.concat(items.map(encodeInventoryItem));
   const server = { item: 'server', status };
-  const whole = await clientOf(answer(lines(server, { item: 'end', loglets: 0 })));
+  const whole = await clientOf(answer(records(server, { item: 'end', loglets: 0 })));
   expect(await all(whole.inventory())).toHaveLength(2);
   const bad = [
-    lines(server),
-    lines(server, { item: 'end', loglets: 1 }),
-    lines({ item: 'end', loglets: 0 }),
-    `${lines(server)}{"item":"en`,
+    records(server),
+    records(server, { item: 'end', loglets: 1 }),
+    records({ item: 'end', loglets: 0 }),
+    records(server, { item: 'end', loglets: 0 }).subarray(0, -3),
     '',
   ];
   for (const body of bad) {

@@ -61,7 +61,7 @@ test('a damaged history fails alone', async () => {
 test.each([404, 403, 200])('uses the streams after an empty response with status %i', async (status) => {
   const { logs, paths, read } = await serve([3, 4], (reply) => reply.code(status).send());
   for (const chains of logs) expect(await read(chains)).toStrictEqual(chains.slice(1));
-  expect(paths).toEqual([BATCH, '/v1/logs/0/history', '/v1/logs/1/history']);
+  expect(paths).toEqual([BATCH, '/v1/logs/0/history', BATCH, '/v1/logs/1/history']);
 });
 
 test('ignores a response that refers to a missing segment', async () => {

@@ -103,29 +103,21 @@ function isUnprobed(last: LastLoglet): boolean {
   return last.taking === NOT_EXAMINED && mayTakeAppends(last);
 }
 
-/** An earlier release is no fault of the cluster, but a server that fails to answer may be one. */
 const pathUnknown: Check<ClusterState> = (state) => {
   const { count, logs, about, unknown } = select(
     state,
-    (last) =>
-      isUnprobed(last) && last.paths?.unknown.some(({ because }) => typeof because === 'string') === true,
+    (last) => isUnprobed(last) && last.paths?.unknown.some(({ because }) => because === 'no answer') === true,
   );
   if (count === 0) return [];
-  const silent = sources(unknown.filter(({ because }) => because === 'no answer'));
-  const serverIds =
-    silent.length > 0 ? silent : sources(unknown.filter(({ because }) => because === 'too old'));
-  const reason =
-    silent.length > 0
-      ? 'did not answer when asked'
-      : `${inflect(serverIds.length, 'runs', 'run')} an earlier release, which cannot be asked`;
+  const serverIds = sources(unknown.filter(({ because }) => because === 'no answer'));
   return {
     code: 'LOG_NOT_EXAMINED',
     ...about,
-    ...(silent.length > 0 && { severity: 'warning' as const }),
+    severity: 'warning',
     serverIds,
     message:
       `It is unknown whether appends to ${logs} succeed. A sequencer must reach the other members of its ` +
-      `loglet, and ${listed(serverIds)} ${reason} about that.`,
+      `loglet, and ${listed(serverIds)} did not answer when asked about that.`,
   };
 };
 

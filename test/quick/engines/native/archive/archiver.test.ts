@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { NotOffered, PortError } from '../../../../../src/core/errors.ts';
+import { PortError } from '../../../../../src/core/errors.ts';
 import { logId } from '../../../../../src/core/ids.ts';
 import { HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { readBackedUpEnd } from '../../../../../src/engines/native/observe/backedUp.ts';
@@ -124,7 +124,7 @@ test('reads many busy logs with one request to each server, and one by one if th
   await archiveInAll('a');
   expect([...single, ...merged].flatMap(({ mock }) => mock.calls).length).toBeLessThanOrEqual(servers.length);
   for (const spy of merged)
-    spy.mockRejectedValue(new NotOffered({ subject: 'readMany', message: 'too old' }));
+    spy.mockRejectedValue(new PortError('unavailable', { subject: 'readMany', message: 'timed out' }));
   await archiveInAll('b');
   expect(await readMoment()).toMatchObject(
     Object.fromEntries(logs.map(({ logId: id }) => [id, [`${id} a`, `${id} b`]])),

@@ -5,7 +5,7 @@ import { writeCopies } from '../../../../../src/engines/native/client/writeCopie
 import { SendWindow } from '../../../../../src/system/sendWindow.ts';
 import { entries, GENERATION } from '../../../../support/contract/logServerWorld.ts';
 
-/** A server of an earlier release, which refuses a request that has overtaken its predecessor. */
+/** A server that does not wait, and so refuses a request that has overtaken its predecessor. */
 function createServer(serverId, scheduler, failsAt) {
   const server = {
     serverId,
