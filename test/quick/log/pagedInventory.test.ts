@@ -3,14 +3,19 @@ import { expect, test } from 'vitest';
 import { canonicalJson } from '../../../src/core/canonical.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
-import { descriptorSchema, lineageEntrySchema } from '../../../src/core/codec/shapes.ts';
+import {
+  closeRecordSchema,
+  descriptorSchema,
+  lineageEntrySchema,
+  logletStateSchema,
+} from '../../../src/core/codec/shapes.ts';
 import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
 import { isPortError } from '../../../src/core/errors.ts';
 import type { CloseRecord, LogletState } from '../../../src/core/logletState.ts';
 import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../../../src/log/wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../../../src/log/wire/inventory/decode.ts';
 import { PageEncoder } from '../../../src/log/wire/inventory/encode.ts';
-import { DESCRIPTOR_KEYS, LINEAGE_KEYS, PAGE } from '../../../src/log/wire/inventory/format.ts';
+import { PAGE } from '../../../src/log/wire/inventory/format.ts';
 import { TestCluster } from '../../support/cluster.ts';
 
 const cluster = await TestCluster.start({ servers: 3 });
@@ -50,11 +55,6 @@ function withDescriptor(state: LogletState, changes: Partial<Descriptor>): Logle
   return { ...state, descriptor, descriptorDigest: descriptorDigest(descriptor) };
 }
 
-test('the format lists every member of a descriptor and of a lineage entry', () => {
-  expect(DESCRIPTOR_KEYS).toEqual(Object.keys(descriptorSchema.shape).sort());
-  expect(LINEAGE_KEYS).toEqual(Object.keys(lineageEntrySchema.shape).sort());
-});
-
 test('pages take less than a sixth of the bytes of plain records', () => {
   const plain = Buffer.concat(STATES.map(stored).map(encodeInventoryLoglet));
   expect(encode(STATES.map(stored)).length).toBeLessThan(plain.length / 6);
@@ -70,7 +70,8 @@ test('any subset of the loglets survives a round trip, in any order', async () =
   );
 });
 
-test('optional members and locations that look like JSON survive a round trip', async () => {
+/** A copy with every optional member, and with locations that look like JSON. */
+function createFullState(): LogletState {
   const nodeset = LAST.descriptor.nodeset.map((member) => ({
     ...member,
     location: 'é],{"durability":1,"start":"logId":',
@@ -78,17 +79,57 @@ test('optional members and locations that look like JSON survive a round trip', 
   const lineage = LAST.descriptor.lineage.map((entry) => ({ ...entry, nodeset }));
   const restored = { point: LAST.descriptor.logletId, end: 7n };
   const successor = { logletId: LAST.descriptor.logletId, nodeset, chainVersion: 3 };
-  const state: LogletState = {
+  return {
     ...withDescriptor(LAST, { nodeset, lineage, restored }),
+    stripe: { index: 1, count: 2 },
+    tailAtSeal: 5n,
     later: true,
     corrupt: [{ from: 1n, to: 2n }],
     checkedTo: 1n,
     close: { end: 9n, successor, lossAccepted: true },
   };
+}
+
+const listMembers = (value: object): string[] => Object.keys(value).sort();
+
+test('every member that the schemas allow survives a round trip in a page', async () => {
+  const state = createFullState();
+  // If a schema gains a member, add it to the sample. The round trip then shows whether pages carry it.
+  const { descriptor, close } = state;
+  expect([state, descriptor, descriptor.lineage[0], close, close.successor].map(listMembers)).toEqual(
+    [
+      logletStateSchema,
+      descriptorSchema,
+      lineageEntrySchema,
+      closeRecordSchema,
+      closeRecordSchema.shape.successor,
+    ].map(({ shape }) => listMembers(shape)),
+  );
   const { states, received } = await decode(encode([stored(state)]));
   expect(states).toEqual([state]);
   expect(received.size).toBe(1);
 });
+
+const OPTIONAL_MEMBERS = Object.entries(logletStateSchema.shape).flatMap(([key, schema]) =>
+  schema.type === 'optional' ? key : [],
+);
+
+test.each(OPTIONAL_MEMBERS)(
+  'a copy without `%s` is not mistaken for a known copy that has it',
+  async (key) => {
+    // Damage is compared by identity, so it would keep any two copies apart.
+    const { corrupt, ...undamaged } = createFullState();
+    const full = key === 'corrupt' ? { ...undamaged, corrupt } : undamaged;
+    const { [key]: _, ...without } = full;
+    const descriptors = new Descriptors();
+    let known: Pages = new Map();
+    for (const state of [full, without, full]) {
+      const { states, received } = await decode(encode([stored(state)], known), known, descriptors);
+      expect(states).toEqual([state]);
+      known = received;
+    }
+  },
+);
 
 test('equal copies from two servers share one object', async () => {
   const descriptors = new Descriptors();

@@ -7,17 +7,18 @@ import { type Descriptor, knowDescriptorDigest, type LineageEntry } from '../../
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { LogletState } from '../../../core/logletState.ts';
+import type { CloseRecord, LogletState } from '../../../core/logletState.ts';
 import { once } from '../../../core/reconstruct/order.ts';
 import type { InventoryItem } from '../../logServer.ts';
 import { brokenInventory, decodeItem, splitRecords } from '../frames.ts';
 import {
   descriptorRowSchema,
+  type EveryMember,
   KNOWN_PAGE,
   knownPageSchema,
   type LineageRow,
   lineageValuesSchema,
-  otherMembersSchema,
+  OTHER_MEMBERS,
   PAGE,
   pageSchema,
   type Row,
@@ -70,7 +71,6 @@ function markChecked(state: LogletState, checked: boolean, descriptors: Descript
 }
 
 const { shape } = leanDescriptorSchema;
-const OTHER_MEMBERS = otherMembersSchema.keyof().options;
 
 /** A lineage entry as it arrived. It is decoded once, when the first descriptor needs it. */
 interface LazyEntry {
@@ -129,7 +129,8 @@ class RowDecoder {
     if (close !== null) {
       if (nodeset === undefined) throw brokenInventory('a close record has no nodeset');
       const [end, logletId, chainVersion, lossAccepted] = close;
-      const record = { end: position(end), successor: { logletId, nodeset, chainVersion } };
+      const successor = { logletId, nodeset, chainVersion } satisfies EveryMember<CloseRecord['successor']>;
+      const record = { end: position(end), successor } satisfies EveryMember<CloseRecord, 'lossAccepted'>;
       state.close = lossAccepted ? { ...record, lossAccepted } : record;
     }
     if (checkedText !== null) state.checkedTo = position(compiled(positionSchema).parse(checkedText));
@@ -197,7 +198,7 @@ class RowDecoder {
       retired: this.#value(retired, shape.retired),
       stores: this.#value(stores, shape.stores),
       createdAt,
-    };
+    } satisfies EveryMember<Descriptor, 'restored'>;
     const descriptor =
       restored === null ? common : { ...common, restored: this.#value(restored, shape.restored) };
     knowDescriptorDigest(descriptor, digest);
@@ -221,7 +222,8 @@ class RowDecoder {
     if (entry.value === undefined) {
       const [logletId, index, start] = validate(entry.row.slice(0, 3), lineageValuesSchema);
       const durability = this.#value(entry.row[3], shape.durability);
-      entry.value = { logletId, index, start, nodeset: this.#value(entry.row[4], shape.nodeset), durability };
+      const nodeset = this.#value(entry.row[4], shape.nodeset);
+      entry.value = { logletId, index, start, nodeset, durability } satisfies EveryMember<LineageEntry>;
     }
     const { logletId, index, start, nodeset, durability } = entry.value;
     entry.text ??= `{"durability":${sharedText(durability)},"index":${index},"logletId":"${logletId}","nodeset":${sharedText(nodeset)},"start":"${start}"}`;

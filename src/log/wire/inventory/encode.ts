@@ -3,7 +3,14 @@ import { toJson } from '../../../core/codec/common.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
 import { once } from '../../../core/reconstruct/order.ts';
 import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../frames.ts';
-import { DESCRIPTOR_KEYS, FINGERPRINT_LENGTH, KNOWN_PAGE, LINEAGE_KEYS, PAGE } from './format.ts';
+import {
+  DESCRIPTOR_KEYS,
+  FINGERPRINT_LENGTH,
+  KNOWN_PAGE,
+  LINEAGE_KEYS,
+  OTHER_MEMBERS,
+  PAGE,
+} from './format.ts';
 import { type Lineage, MemberSplitter, type Members, splitLineage } from './split.ts';
 
 /** A page ends once its loglets have this many stored bytes, whatever their ids. */
@@ -159,14 +166,14 @@ export class PageEncoder {
 }
 
 function encodeState({ state }: StoredLoglet): string {
-  const { descriptorDigest, firstHeld, localTail, knownCommitted, sealed, close, later, corrupt, stripe } =
-    state;
+  const { descriptorDigest, firstHeld, localTail, knownCommitted, sealed, close } = state;
   const end =
     close === undefined
       ? null
       : `["${close.end}","${close.successor.logletId}",${close.successor.chainVersion},` +
         `${close.lossAccepted === true}]`;
-  const other = (later ?? corrupt ?? stripe) === undefined ? null : toJson({ later, corrupt, stripe });
+  const hasOther = OTHER_MEMBERS.some((key) => state[key] !== undefined);
+  const other = hasOther ? toJson(Object.fromEntries(OTHER_MEMBERS.map((key) => [key, state[key]]))) : null;
   const marks = `${sealed},${encodePosition(state.tailAtSeal)},${state.activatedAt ?? null}`;
   return `["${descriptorDigest}","${firstHeld}","${localTail}","${knownCommitted}",${marks},${end},${other}]`;
 }

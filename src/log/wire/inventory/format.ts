@@ -69,8 +69,29 @@ const lineageRowSchema = z.tuple([z.string(), z.number(), z.string(), part, part
 export const lineageValuesSchema = z.tuple([logletIdSchema, descriptorSchema.shape.index, positionSchema]);
 export type LineageRow = z.infer<typeof lineageRowSchema>;
 
-/** The members that most copies lack. */
-export const otherMembersSchema = logletStateSchema.pick({ later: true, corrupt: true, stripe: true });
+/**
+ * Every member of a copy's state that has no place of its own in a row. A new member travels here without a
+ * change to this folder.
+ */
+export const otherMembersSchema = logletStateSchema.omit({
+  descriptor: true,
+  descriptorDigest: true,
+  firstHeld: true,
+  localTail: true,
+  knownCommitted: true,
+  sealed: true,
+  tailAtSeal: true,
+  activatedAt: true,
+  close: true,
+  checkedTo: true,
+});
+export const OTHER_MEMBERS = otherMembersSchema.keyof().options;
+
+/**
+ * A row has a fixed place for each member of a descriptor, a lineage entry and a close record. The decoder builds
+ * them with `satisfies EveryMember`, so that a new member, even an optional one, does not compile until it has a place.
+ */
+export type EveryMember<T, Except extends keyof T = never> = Record<Exclude<keyof T, Except>, unknown>;
 
 /** `[digest, firstHeld, localTail, knownCommitted, sealed, tailAtSeal, activatedAt, close, other members]` */
 export const stateRowSchema = z.tuple([
