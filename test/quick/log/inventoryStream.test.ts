@@ -5,6 +5,7 @@ import { toJson } from '../../../src/core/codec/common.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
 import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
 import { isPortError } from '../../../src/core/errors.ts';
+import { Inventories } from '../../../src/log/http/inventories.ts';
 import type { InventoryItem } from '../../../src/log/logServer.ts';
 import {
   encodeInventoryItem,
@@ -12,6 +13,7 @@ import {
   type StoredLoglet,
 } from '../../../src/log/wire/frames.ts';
 import { decodePagedInventory } from '../../../src/log/wire/inventory/decode.ts';
+import { toArray } from '../../../src/system/concurrency.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import type { MemoryLogServer } from '../../support/memory/logServer.ts';
 
@@ -101,17 +103,16 @@ test('an unreadable descriptor is reported as a damaged loglet, and the inventor
   expect(second).toEqual(item);
 });
 
-test('any flipped bit is detected as corruption or as a truncated inventory', async () => {
+test('any flipped bit is reported by the client as corruption', async () => {
   const items = await itemsOf(cluster.server('s1'));
   const bytes = encoded(items);
   await fc.assert(
     fc.asyncProperty(fc.nat(bytes.length * 8 - 1), async (bit) => {
       const flipped = Buffer.from(bytes);
       flipped[bit >> 3] = (flipped[bit >> 3] ?? 0) ^ (1 << (bit & 7));
-      const found = await decoded(flipped, 10_000).catch((error: unknown) => error);
-      // A corrupt length can make the decoder wait for bytes that never arrive, so the `end` item is missing.
-      const isCut = Array.isArray(found) && found.at(-1)?.item !== 'end';
-      expect(isCut || isPortError(found, 'corrupt')).toBe(true);
+      const client = new Inventories('s1', { stream: async () => [flipped] }, new Descriptors());
+      const found = await toArray(client.read({})).catch((error: unknown) => error);
+      expect(isPortError(found, 'corrupt')).toBe(true);
     }),
     { numRuns: 300 },
   );
