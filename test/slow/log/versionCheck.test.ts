@@ -175,7 +175,7 @@ describe('a client that keeps running', () => {
     await expect.poll(() => client.status()).toMatchObject({ software: 'vlog-dr 0.8.0' });
   });
 
-  test('does not go on treating a server as unreachable after it returns with an old release', async () => {
+  test('no longer treats a server as unreachable after it returns with an old release', async () => {
     const watch = new TailWatch(new Map([[serverId('s2'), connect('s2')]]));
     const [{ segments }, url] = [await site.store.get('1'), site.urlOf('s2')];
     await site.cluster.stop('s2');

@@ -9,7 +9,7 @@ import { logletId, serverId } from '../../../../src/core/ids.ts';
 import { HttpLogServer } from '../../../../src/log/http/httpLogServer.ts';
 import { EtcdMetaStore } from '../../../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { HttpMetaStore } from '../../../../src/log/metastore/http.ts';
-import { encodeFrame, FRAME_TYPE } from '../../../../src/log/wire/frames.ts';
+import { encodeFrame, encodeRecord, FRAME_TYPE } from '../../../../src/log/wire/frames.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { entries, GENERATION } from '../../../support/contract/logServerWorld.ts';
 import { damagedBytes, damagedJson, damagedLines, shown } from '../../../support/fuzz/damage.ts';
@@ -101,7 +101,16 @@ describe('the client of a LogServer', () => {
 
   test('throws no unexpected error for a damaged inventory', async () => {
     const one = client();
-    await lyingAbout(damagedLines(inventory), 'application/x-ndjson', async () => {
+    // Each line becomes an item with a correct checksum, so that the damage reaches the decoder.
+    const records = damagedLines(inventory).map((text) =>
+      Buffer.concat(
+        String(text)
+          .split('\n')
+          .filter(Boolean)
+          .map((line) => encodeRecord(1, [Buffer.from(line)])),
+      ),
+    );
+    await lyingAbout(records, 'application/octet-stream', async () => {
       await outcome(() => all(one.inventory()));
     });
     await one.disconnect();
