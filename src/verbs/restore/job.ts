@@ -1,5 +1,5 @@
 import type { Options } from '../../cli/options.ts';
-import { parseLogId } from '../../cli/options.ts';
+import { parseLogId, toFlag } from '../../cli/options.ts';
 import { usageError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { parseTime } from '../../core/moment.ts';
@@ -18,6 +18,7 @@ import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { assertNotReplaced, followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
 import type { App } from '../app.ts';
+import { type JobKind, listUnreadOptions, NATIVE_JOBS, RESTATE_JOBS } from './jobOptions.ts';
 
 interface RestateJob {
   readonly connection: RestateConnection;
@@ -55,20 +56,6 @@ type RestoreJob =
   | RepositoryJob
   | StateJob;
 
-const SELECTING = ['service', 'key', 'keysFrom', 'scope', 'handler', 'deployment', 'damagedUntil'] as const;
-const APPLYING = ['skipChanged', 'showValues', 'wait'] as const;
-const OF_RESTORING = [
-  'as',
-  'abandon',
-  'appendFirst',
-  'acceptUnproven',
-  'from',
-  'asCopy',
-  'mapDeployment',
-  'mapKafka',
-  'acceptRunning',
-  'producersStopped',
-] as const;
 const WAIT_MS = 60 * SECOND_MS;
 
 /**
@@ -82,7 +69,7 @@ export async function chooseJob(
   if (options.flag('resumeSubscriptions')) return await chooseSubscriptionsJob(app, name, options);
   if (options.has('service', 'undo')) return await chooseStateJob(app, name, options);
   // Without this check, a forgotten `--service` would restore the whole cluster.
-  options.refuse([...SELECTING, ...APPLYING], 'needs --service');
+  options.refuse(listUnreadOptions(options, [...NATIVE_JOBS, ...RESTATE_JOBS]), 'needs --service');
   if (options.texts('acceptOverwrite').some((key) => key !== ALL_OBJECTS))
     options.refuse(['acceptOverwrite'], 'needs --service');
   const to = options.text('to');
@@ -114,18 +101,22 @@ async function chooseNativeJob(
   name: string | undefined,
   options: Options<'restore'>,
 ): Promise<RestoreJob> {
-  options.refuse(['acceptOverwrite'], 'needs --service');
+  const refuseOthers = (job: JobKind, problem: string): void =>
+    options.refuse(listUnreadOptions(options, [job], NATIVE_JOBS), problem);
   const to = options.text('to');
   if (to === undefined) {
-    options.refuse(['as', 'asCopy', 'from', 'abandon', 'appendFirst'], 'needs --to');
+    refuseOthers('native log', 'needs --to');
     return { kind: 'native log', connection, name: name ?? '' };
   }
   const wanted = await resolveRelativeTime(connection.cluster, to);
   if (name === undefined) {
-    options.refuse(['as'], 'needs the log whose past is restored: `restore LOG --to TIME --as NEW_LOG`');
+    refuseOthers(
+      'native point',
+      'needs the log whose past is restored: `restore LOG --to TIME --as NEW_LOG`',
+    );
     return { kind: 'native point', connection, wanted };
   }
-  options.refuse(['asCopy', 'abandon', 'appendFirst'], 'applies only to the restore of a whole cluster');
+  refuseOthers('native past', 'applies only to the restore of a whole cluster');
   const source = parseLogId(name);
   const as = options.text('as');
   if (as === undefined)
@@ -139,20 +130,7 @@ async function chooseSubscriptionsJob(
   options: Options<'restore'>,
 ): Promise<RestoreJob> {
   if (log !== undefined) throw usageError(`${RESUME_FLAG} cannot be combined with a log.`);
-  options.refuse(
-    [
-      ...SELECTING,
-      ...APPLYING,
-      ...OF_RESTORING,
-      'acceptOverwrite',
-      'to',
-      'nearestProven',
-      'undo',
-      'lost',
-      'planOut',
-    ],
-    `cannot be combined with ${RESUME_FLAG}`,
-  );
+  options.refuse(listUnreadOptions(options, ['subscriptions']), `cannot be combined with ${RESUME_FLAG}`);
   return { kind: 'subscriptions', connection: requireRestate(await app.connectAny(), RESUME_FLAG) };
 }
 
@@ -164,11 +142,10 @@ async function chooseStateJob(
   const runId = options.text('undo');
   const subject = runId === undefined ? '--service' : '--undo';
   if (log !== undefined) throw usageError(`${subject} cannot be combined with a log.`);
-  options.refuse([...OF_RESTORING, 'lost', 'acceptLoss'], `cannot be combined with ${subject}`);
-  if (runId !== undefined)
-    options.refuse([...SELECTING, 'to', 'nearestProven'], 'cannot be combined with --undo');
+  const job = runId === undefined ? 'objects' : 'undo';
+  options.refuse(listUnreadOptions(options, [job]), `cannot be combined with ${subject}`);
   // A deployment cannot have done damage before it was registered, so its id supplies the moment.
-  else if (options.texts('deployment').length === 0) options.required('to');
+  if (job === 'objects' && options.texts('deployment').length === 0) options.required('to');
   const waitMs = options.duration('wait') ?? WAIT_MS;
   const connection = requireRestate(await app.connectAny(), subject);
   if (runId === undefined) await assertNotReplaced(connection);
@@ -185,18 +162,18 @@ async function usesVolumes(
   const from = options.text('from');
   if (from !== undefined && from !== 'volumes' && from !== 'repository')
     throw usageError(`--from takes \`repository\` or \`volumes\`, not ${JSON.stringify(from)}.`);
-  const hasVolumeFlags = from === 'volumes' || options.has('lost', 'acceptLoss');
-  const hasRepositoryFlags =
-    from === 'repository' ||
-    options.flag('nearestProven') ||
-    options.flag('asCopy') ||
-    parseTime(wanted) !== undefined;
-  if (hasVolumeFlags && hasRepositoryFlags)
+  const findUnread = (job: JobKind): string | undefined =>
+    listUnreadOptions(options, [job], RESTATE_JOBS).map(toFlag)[0];
+  const needsVolumes = from === 'volumes' ? '`--from volumes`' : findUnread('repository');
+  const withTime = parseTime(wanted) === undefined ? undefined : '--to with a time';
+  const needsRepository = from === 'repository' ? '`--from repository`' : (findUnread('volumes') ?? withTime);
+  if (needsVolumes !== undefined && needsRepository !== undefined)
     throw usageError(
-      '--lost, --accept-loss and `--from volumes` apply only to restoring a point onto volume copies. ' +
-        'A restore from the repository needs empty nodes.',
+      `${needsVolumes} applies only to restoring a point onto volume copies, and ` +
+        `${needsRepository} only to a restore from the repository, which needs empty nodes.`,
     );
-  if (hasVolumeFlags || hasRepositoryFlags) return hasVolumeFlags;
+  if (needsVolumes !== undefined) return true;
+  if (needsRepository !== undefined) return false;
   return await prefersVolumes(connection, wanted);
 }
 
