@@ -24,11 +24,12 @@ import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
 import { type Step, StepResult, type Steps } from '../../../runs/step.ts';
 import { silentReporter } from '../../../system/ports.ts';
 import { calculatedEndsSteps, checksEnds } from './calculatedEnds.ts';
+import { prepareStoreSteps } from './prepareStore.ts';
 import type { SavedInput } from './replan.ts';
 import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
 import { type NewEtcd, type RegistersPlan, savedStepSchema } from './schema.ts';
 import { type RegistersOutcome, restartSteps, settleSteps } from './settle.ts';
-import { describeFill, fillSteps, prepareStoreSteps, summarizeFill } from './write.ts';
+import { describeFill, fillSteps, summarizeFill } from './write.ts';
 
 /**
  * Writes a reviewed set of registers. The values may exist only in the memory of a node that is about to be

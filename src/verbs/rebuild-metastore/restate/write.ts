@@ -1,11 +1,9 @@
 import { DrError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import { hasFillers, isProvisioned, liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
-import { listOf, plural } from '../../../core/text.ts';
+import { hasFillers, isProvisioned } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { plural } from '../../../core/text.ts';
 import { withPlaceholders } from '../../../engines/restate/format/placeholders.ts';
-import { awaitWaiting } from '../../../engines/restate/nodes/nodeControl.ts';
-import { nodeStep, startNodeStep } from '../../../engines/restate/nodes/steps.ts';
-import { assertAllReachable, writeSaved } from '../../../engines/restate/registers/fill.ts';
+import { writeSaved } from '../../../engines/restate/registers/fill.ts';
 import { storeArchived, storeFillers } from '../../../engines/restate/registers/newLoglets.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, summarized } from '../../../plans/steps.ts';
@@ -16,55 +14,9 @@ import type { RegistersPlan } from './schema.ts';
 
 type WriteStep = Step<RegistersApplyInput>;
 
-/**
- * Prepares the metadata store to be filled. If a built-in store is lost, the surviving nodes' parts of it are
- * moved aside first, because a store revived from one of them would be a second control plane. An etcd must
- * be reachable at every address, because a node that cannot reach an address stops and loses its cache.
- */
-export function prepareStoreSteps(plan: Draft<RegistersPlan>): WriteStep[] {
-  if (plan.store.kind === 'etcd')
-    return [
-      {
-        name: 'every endpoint',
-        summary: false,
-        describe: 'Check that every etcd address is reachable before anything depends on it.',
-        run: ({ cluster }) => assertAllReachable(cluster.registers),
-      },
-    ];
-  if (!isProvisioned(plan)) return [];
-  const started = liveNodes(plan).filter(({ setAside }) => setAside);
-  const moved = plan.nodes.filter(({ setAside }) => setAside).map(({ name }) => name);
-  const summary = `Restart ${moved.join(', ')} with the remains of the lost store moved aside.`;
-  const steps: WriteStep[] = [
-    ...moved.map((name) =>
-      nodeStep(
-        name,
-        `set aside ${name}`,
-        `Stop ${name}, copy its part of the lost store, and move that part aside.`,
-        async (processControl, node, runId) => {
-          // If nodes are lost, no other node has a copy of this node's state, so this node must shut down
-          // cleanly.
-          await processControl.stop(node, plan.stated.lost === undefined ? 'at once' : 'in order');
-          await processControl.setMetadataAside(node, runId);
-        },
-      ),
-    ),
-    ...started.map(({ name }) =>
-      startNodeStep(name, `Start ${name}, which then waits for a metadata store.`),
-    ),
-  ];
-  return [
-    ...summarized(summary, steps),
-    {
-      name: 'await a node',
-      summary: false,
-      describe: 'Wait until a node asks to be provisioned.',
-      run: (input) => awaitWaiting(input, started),
-    },
-  ];
-}
-
 const ATTEMPTS = 5;
+const DESCRIBE_RETRY =
+  'If a node has written a register in the meantime, plan again and write the updated values.';
 
 interface FillOptions {
   readonly describe: string;
@@ -86,59 +38,85 @@ interface FillOptions {
  * the plan that was written.
  */
 export function fillSteps(saved: StepResult<SavedRebuild>, options: FillOptions): WriteStep[] {
-  const now = (input: RegistersApplyInput): SavedInput => {
-    const current = withSaved(input, saved);
-    return { ...current, extra: { ...current.extra, ...(options.isInspection && { isInspection: true }) } };
-  };
-  let conflicts = 0;
-  const attempt = (turn: number): WriteStep[] => {
-    const suffix = turn === 1 ? '' : ` ${turn}`;
-    const retrying =
-      turn > 1 &&
-      'If a node has written a register in the meantime, plan again and write the updated values.';
-    return listOf<WriteStep>(
-      retrying &&
-        saved.from({
-          name: `keep${suffix}`,
-          describe: retrying,
-          run: (input) =>
-            replanAndSave(now(input), 'Some registers were written, and each of them is valid on its own.'),
-        }),
-      options.describeArchived !== undefined && {
-        name: `store archived records${suffix}`,
-        describe: retrying || options.describeArchived,
-        isNeeded: () => saved.value.plan.logs.some(({ archived }) => archived !== undefined),
-        run: (input) => storeArchived(now(input)),
-      },
-      options.describeFillers !== undefined && {
-        name: `store fillers${suffix}`,
-        summary: 'Store records without effect after the ends of the shortened logs.',
-        describe: retrying || options.describeFillers,
-        isNeeded: () => hasFillers(saved.value.plan),
-        run: (input) => storeFillers(now(input)),
-      },
-      {
-        name: `fill${suffix}`,
-        summary: options.summary ?? options.describe,
-        describe: retrying || options.describe,
-        run: (input) => writeSaved(now(input), (values) => selectValues(values, options)),
-        onError: (error) => {
-          if (!(error instanceof DrError && error.code === 'E_REGISTER_TAKEN') || turn === ATTEMPTS)
-            throw error;
-          conflicts = turn;
-        },
-      },
-    );
-  };
-  const retries = Array.from({ length: ATTEMPTS - 1 }, (_, index) =>
-    ifNeeded(() => conflicts > index, summarized(false, attempt(index + 2))),
-  );
-  return [...attempt(1), ...retries.flat()];
+  const fill: Fill = { saved, options, conflicts: 0 };
+  const steps = attemptSteps(fill, 1);
+  for (let attempt = 2; attempt <= ATTEMPTS; attempt += 1) {
+    const hasPreviousFailed = (): boolean => fill.conflicts >= attempt - 1;
+    const retry = [replanStep(fill, attempt), ...attemptSteps(fill, attempt)];
+    const described = retry.map((step) => ({ ...step, describe: DESCRIBE_RETRY }));
+    steps.push(...ifNeeded(hasPreviousFailed, summarized(false, described)));
+  }
+  return steps;
+}
+
+/** The state that all attempts share. */
+interface Fill {
+  readonly saved: StepResult<SavedRebuild>;
+  readonly options: FillOptions;
+  /** The number of attempts that have found a register written by a node. */
+  conflicts: number;
+}
+
+function replanStep(fill: Fill, attempt: number): WriteStep {
+  return fill.saved.from({
+    name: nameStep('keep', attempt),
+    describe: DESCRIBE_RETRY,
+    run: (input) =>
+      replanAndSave(
+        withLatestPlan(input, fill),
+        'Some registers were written, and each of them is valid on its own.',
+      ),
+  });
+}
+
+/** The records are stored first, so that no chain names a loglet that lacks them. */
+function attemptSteps(fill: Fill, attempt: number): WriteStep[] {
+  const { saved, options } = fill;
+  const steps: WriteStep[] = [];
+  if (options.describeArchived !== undefined)
+    steps.push({
+      name: nameStep('store archived records', attempt),
+      describe: options.describeArchived,
+      isNeeded: () => saved.value.plan.logs.some(({ archived }) => archived !== undefined),
+      run: (input) => storeArchived(withLatestPlan(input, fill)),
+    });
+  if (options.describeFillers !== undefined)
+    steps.push({
+      name: nameStep('store fillers', attempt),
+      summary: 'Store records without effect after the ends of the shortened logs.',
+      describe: options.describeFillers,
+      isNeeded: () => hasFillers(saved.value.plan),
+      run: (input) => storeFillers(withLatestPlan(input, fill)),
+    });
+  steps.push({
+    name: nameStep('fill', attempt),
+    summary: options.summary ?? options.describe,
+    describe: options.describe,
+    run: (input) => writeSaved(withLatestPlan(input, fill), (values) => selectValues(values, options)),
+    onError: (error) => {
+      const isConflict = error instanceof DrError && error.code === 'E_REGISTER_TAKEN';
+      if (!isConflict || attempt === ATTEMPTS) throw error;
+      fill.conflicts = attempt;
+    },
+  });
+  return steps;
+}
+
+/** Journals store these names, and those of the first attempt have no number. */
+function nameStep(name: string, attempt: number): string {
+  return attempt === 1 ? name : `${name} ${attempt}`;
+}
+
+function withLatestPlan(input: RegistersApplyInput, { saved, options }: Fill): SavedInput {
+  const current = withSaved(input, saved);
+  if (!options.isInspection) return current;
+  return { ...current, extra: { ...current.extra, isInspection: true } };
 }
 
 function selectValues(values: RegisterSet, { postponed, withholdsPartitions }: FillOptions): RegisterSet {
   if (withholdsPartitions?.()) return withPlaceholders(values);
-  return new Map([...values].filter(([key]) => key !== postponed?.()));
+  const postponedKey = postponed?.();
+  return new Map([...values].filter(([key]) => key !== postponedKey));
 }
 
 export function summarizeFill(plan: Draft<RegistersPlan>): string {
@@ -156,16 +134,19 @@ export function describeFill(plan: Draft<RegistersPlan>): string {
       "Provision the store with the original nodes configuration and the nodes' current addresses, " +
       `then write ${plural(writes.length - 1, 'more register')}.`
     );
+  if (writes.length === 0) {
+    const { ignoredRegisters = [] } = plan;
+    if (ignoredRegisters.length > 0) return 'Leave the chains, the nodes and the partitions as they are.';
+    return 'Every register is already correct.';
+  }
+
   const keys = writes.map(({ key, version }) => `${key} (version ${version})`).join(', ');
-  if (writes.length === 0)
-    return plan.ignoredRegisters?.length
-      ? 'Leave the chains, the nodes and the partitions as they are.'
-      : 'Every register is already correct.';
-  if (registers.every(({ before }) => before === null))
-    return `Write ${keys} into the empty store${store.kind === 'etcd' ? ', in one transaction' : ''}.`;
-  const order =
-    store.state === 'empty'
-      ? ' The epochs are written first, and the rest after the running nodes have read them.'
-      : '';
-  return `Write ${keys}, each only if its current value is still the one that was read.${order}`;
+  const hasNoRegister = registers.every(({ before }) => before === null);
+  if (hasNoRegister && store.kind === 'etcd')
+    return `Write ${keys} into the empty store, in one transaction.`;
+  if (hasNoRegister) return `Write ${keys} into the empty store.`;
+
+  const conditionalWrite = `Write ${keys}, each only if its current value is still the one that was read.`;
+  if (store.state !== 'empty') return conditionalWrite;
+  return `${conditionalWrite} The epochs are written first, and the rest after the running nodes have read them.`;
 }
