@@ -72,7 +72,7 @@ import { repairResultSchema } from './verbs/repair/native/draft.ts';
 import { restateRepairResultSchema } from './verbs/repair/restate/draft.ts';
 import { restoreResultSchema } from './verbs/restore/native/log/draft.ts';
 import { restoreAsResultSchema } from './verbs/restore/native/past/draft.ts';
-import { restorePointResultSchema } from './verbs/restore/native/point/draft.ts';
+import { restorePointResultSchema } from './verbs/restore/native/point/schema.ts';
 import { restoreClusterResultSchema } from './verbs/restore/restate/repository/draft.ts';
 import { restoreStateResultSchema } from './verbs/restore/restate/state/schema.ts';
 import { resumedSubscriptionsSchema } from './verbs/restore/restate/subscriptions.ts';

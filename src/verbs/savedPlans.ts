@@ -17,7 +17,7 @@ import { repairPlanSchema } from './repair/native/draft.ts';
 import { restateRepairPlanSchema } from './repair/restate/draft.ts';
 import { restorePlanSchema } from './restore/native/log/draft.ts';
 import { restoreAsPlanSchema } from './restore/native/past/draft.ts';
-import { restorePointPlanSchema } from './restore/native/point/draft.ts';
+import { restorePointPlanSchema } from './restore/native/point/schema.ts';
 import { restoreClusterPlanSchema } from './restore/restate/repository/draft.ts';
 import { restoreStatePlanSchema } from './restore/restate/state/schema.ts';
 import { restoreRegistersPlanSchema } from './restore/restate/volumes/draft.ts';

@@ -10,13 +10,8 @@ import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import {
-  describeDamage,
-  NO_REFILLED_POSITIONS,
-  plannedLogSchema,
-  plannedPointSchema,
-  toPlannedPoint,
-} from '../point/draft.ts';
+import { describeDamage, NO_REFILLED_POSITIONS } from '../point/draft.ts';
+import { plannedLogSchema, plannedPointSchema, toPlannedPoint } from '../point/schema.ts';
 import type { Timing } from '../timing.ts';
 import { timingShape } from '../timing.ts';
 

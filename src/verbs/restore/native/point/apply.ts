@@ -42,7 +42,7 @@ import { stepResult } from '../../../../runs/step.ts';
 import { together } from '../../../../system/concurrency.ts';
 import type { Applying } from '../../../planTarget.ts';
 import { copyHistory } from './copyHistory.ts';
-import type { PlannedPoint, RestorePointPlan } from './draft.ts';
+import type { PlannedPoint, RestorePointPlan } from './schema.ts';
 import { cutTitle, newIdText } from './text.ts';
 
 interface PointApply extends Applying<RestorePointPlan> {

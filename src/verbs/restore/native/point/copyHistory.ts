@@ -11,7 +11,7 @@ import { readAllRegisters } from '../../../../engines/native/observe/observePoin
 import type { Journal } from '../../../../runs/journal.ts';
 import { silentReporter, withMethods } from '../../../../system/ports.ts';
 import { applyRepair, planRepair } from '../../../repair/index.ts';
-import type { RestorePointPlan } from './draft.ts';
+import type { RestorePointPlan } from './schema.ts';
 
 /** The copy is given up after this many rounds in a row that have copied nothing. */
 const IDLE_ROUNDS = 3;

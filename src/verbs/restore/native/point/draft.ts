@@ -1,27 +1,11 @@
-import { z } from 'zod';
 import type { Span } from '../../../../core/archive.ts';
 import { digestOf } from '../../../../core/canonical.ts';
 import { lastSegment } from '../../../../core/chain.ts';
-import {
-  clusterIdSchema,
-  type Frozen,
-  logIdSchema,
-  pointIdSchema,
-  positionSchema,
-  serverIdSchema,
-  spanSchema,
-  storeIdSchema,
-} from '../../../../core/codec/common.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
-import { type ClusterId, type LogId, clusterId as toClusterId } from '../../../../core/ids.ts';
-import {
-  describeIncomplete,
-  type IncompleteMoment,
-  incompleteMomentSchema,
-} from '../../../../core/incompleteMoment.ts';
-import { progressSchema } from '../../../../core/lineage.ts';
+import { type AcceptedLoss, type Consents, missingFlags, planConsents } from '../../../../core/consent.ts';
+import { type ClusterId, type LogId, type ServerId, clusterId as toClusterId } from '../../../../core/ids.ts';
+import { describeIncomplete, type IncompleteMoment } from '../../../../core/incompleteMoment.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import {
@@ -36,103 +20,11 @@ import { listed, listOf, logsText, ranges } from '../../../../core/text.ts';
 import type { EmptyServers } from '../../../../engines/native/load/emptyServers.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
-import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
+import type { Draft } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
-import type { NativeCut } from '../../../../repository/native/resolve/needs.ts';
-import { pointNameSchema } from '../../../../repository/restorePoint.ts';
-import { timingShape } from '../timing.ts';
+import { type RestorePointPlan, toPlannedPoint } from './schema.ts';
 
-export const plannedLogSchema = z.strictObject({
-  logId: logIdSchema,
-  from: positionSchema,
-  end: positionSchema,
-  /** The positions that the log already lacked at the point. */
-  gaps: z.array(spanSchema).exactOptional(),
-  /** The positions whose objects are damaged or missing. They become gaps too. */
-  unreadable: z.array(spanSchema).exactOptional(),
-  objects: z.number().int().min(0),
-  bytes: z.number().int().min(0),
-  /**
-   * `there`: an earlier run restored the log. `to go on`: an earlier run restored its entries, but it does
-   * not accept appends yet.
-   */
-  state: z.enum(['to restore', 'to go on', 'there']),
-  /**
-   * The repository also holds the entries from `end` up to this position. They are later than the point, and
-   * are not restored.
-   */
-  laterTo: positionSchema.exactOptional(),
-});
-
-export const plannedPointSchema = z.strictObject({
-  id: pointIdSchema,
-  name: pointNameSchema.exactOptional(),
-  at: z.number().int().min(0),
-  cluster: z.strictObject({ id: z.string(), name: z.string() }),
-  /** It is a moment of the continuous archive, and not a restore point. */
-  archived: z.literal(true).exactOptional(),
-});
-export type PlannedPoint = Frozen<z.infer<typeof plannedPointSchema>>;
-
-export function toPlannedPoint({ id, name, at, cluster }: NativeCut, isArchived = false): PlannedPoint {
-  return { id, at, cluster, ...omitUndefined({ name }), ...(isArchived && { archived: true }) };
-}
-
-/** `restore --to POINT`: restores all logs of a lost cluster, as of one moment, into an empty cluster. */
-export const restorePointPlanSchema = z.strictObject({
-  ...planHead,
-  kind: z.literal('restore-point'),
-  command: z.literal('restore'),
-  repository: z.string(),
-  point: plannedPointSchema,
-  /** The logs that the restored moment names as incomplete. One that is not in `logs` is not restored at all. */
-  incomplete: z.array(logIdSchema).exactOptional(),
-  /** A later, incomplete moment, which `--accept-loss` for its incomplete logs selects. */
-  newer: incompleteMomentSchema.exactOptional(),
-  /** Why the repository may have, or may have had, a better moment for the request. */
-  doubts: z.array(z.string()).exactOptional(),
-  ...timingShape,
-  /** The value of `--to`, as the restore was first given it. */
-  requested: z.string().exactOptional(),
-  /** The clusters that the restored one replaces. Empty for a copy, and absent in plans of 0.6.0 and earlier. */
-  replaces: z.array(progressSchema).exactOptional(),
-  /** The logs are opened first, and their history is copied afterwards. */
-  appendFirst: z.literal(true).exactOptional(),
-  /** The objects that the plan has only listed, and the start of the last pass in which a follower read all objects. */
-  unread: z
-    .strictObject({ objects: z.number().int().min(1), checkedAt: z.number().exactOptional() })
-    .exactOptional(),
-  /** The estimated time that the link to the servers needs for the copy. Absent if the link is not the limit. */
-  transferMs: z.number().int().min(0).exactOptional(),
-  /** The keys of the unreadable objects whose entries the plan has found elsewhere in the repository. */
-  bypassed: z.array(z.string()).exactOptional(),
-  /** An earlier run has begun this restore. */
-  isResumed: z.literal(true).exactOptional(),
-  /** The unfinished restore of another moment, which is given up. */
-  abandons: z.strictObject({ id: z.string(), at: z.number() }).exactOptional(),
-  /** The id that replaces the configured one, which belongs to the lost cluster. */
-  newClusterId: clusterIdSchema.exactOptional(),
-  /** The empty stores that join the restored cluster. */
-  admit: z.array(z.strictObject({ server: serverIdSchema, storeId: storeIdSchema })).exactOptional(),
-  /** The backed-up entries that follow the point. They are not restored, but `log export` reads them. */
-  later: z.array(z.strictObject({ logId: logIdSchema, entries: z.number().int().min(1) })).exactOptional(),
-  /** The reachable servers of the new cluster, on which the logs can be placed. */
-  servers: z.array(serverIdSchema),
-  /** The servers of the lost cluster that could not be examined. */
-  unheard: z.array(serverIdSchema).exactOptional(),
-  logs: z.array(plannedLogSchema),
-  /** Logs of the lost cluster that were created after the point. */
-  createdLater: z.array(logIdSchema),
-  /** Backed-up entries of other clusters that were restored from the lost one. They are not restored. */
-  leftBehind: z.array(spanSchema.extend({ clusterId: clusterIdSchema, logId: logIdSchema })).exactOptional(),
-});
-export type RestorePointPlan = Frozen<z.infer<typeof restorePointPlanSchema>>;
-
-export const restorePointResultSchema = plannedResult(restorePointPlanSchema.shape, {
-  restored: z.array(z.object({ logId: logIdSchema, from: positionSchema, end: positionSchema })),
-  /** With `--append-first`: the reasons why the history is not completely on the servers. */
-  uncopied: z.array(z.string()).exactOptional(),
-});
+type PlannedLog = RestorePointPlan['logs'][number];
 
 interface PointInput
   extends PointState,
@@ -156,104 +48,196 @@ interface PointInput
   readonly acceptLoss?: AcceptedLoss;
 }
 
+/** The cluster that the restore fills. */
+interface Target {
+  readonly clusterId: ClusterId;
+  /** Present if the configured id belongs to the lost cluster. */
+  readonly newClusterId: ClusterId | undefined;
+  readonly servers: ServerId[];
+  readonly joining: EmptyServers['joining'];
+  /** The servers of the lost cluster that could not be examined. */
+  readonly unheard: readonly ServerId[];
+}
+
+/** The work that an earlier run has left unfinished. */
+interface EarlierRun {
+  /** It was restoring the same point. */
+  readonly isResumed: boolean;
+  /** It has opened a log whose history is not on the servers yet. */
+  readonly hasUncopied: boolean;
+  /** It has begun to open the logs before their copy, so this run must keep that order. */
+  readonly requiresAppendFirst: boolean;
+  readonly obstacles: readonly string[];
+  /** The other point that it was restoring, if this plan gives that restore up. */
+  readonly abandons: RestorePointPlan['abandons'];
+}
+
+/** The entries that the restored cluster will lack, or may lack. */
+interface Losses extends Consents {
+  readonly descriptions: readonly string[];
+  readonly doubts: readonly string[];
+}
+
 /** Plans to restore all logs or none, because entries in one log may depend on entries in another. Pure. */
 export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan> {
-  const { cluster, point, repository, leftBehind = [], later, bypassed = [] } = observed;
-  const { isLost = false, joining = [], unreachable = [] } = observed.empty ?? {};
-  const newClusterId = isLost ? deriveClusterId(cluster.clusterId, point.id, joining) : undefined;
-  const clusterId = newClusterId ?? cluster.clusterId;
-  const servers = [...new Set([...observed.servers, ...joining.map(({ serverId }) => serverId)])].sort();
-  const logs = observed.logs.map((held) => plannedLog(observed, held));
-  const { status = { kind: 'none' }, requested, requestedAt, nextAt, replaces, notes = [] } = observed;
-  const unfinished = hasStepsLeft(status) ? status : undefined;
-  const isResumed = unfinished?.restore.point.id === point.id;
-  const other = isResumed ? undefined : unfinished?.restore;
-  const ofEarlier = unfinished ? findEarlierObstacles(unfinished, { ...observed, servers }) : [];
-  const obstacles =
-    ofEarlier.length > 0 ? ofEarlier : findPointObstacles({ ...observed, cluster: { clusterId }, servers });
-  const needsServers = obstacles.length === 0 && logs.some(({ state }) => state === 'to restore');
-  const problems = [
-    ...obstacles,
-    ...(needsServers ? (observed.misplaced ?? []) : []),
-    ...findOutdatedServers(joining, clusterId),
+  const { cluster, point, notes = [], bypassed = [], leftBehind = [] } = observed;
+  const target = findTarget(observed);
+  const earlier = examineEarlierRun(observed, target.servers);
+  const logs = observed.logs.map((held) => planLog(observed, held));
+  const hasWork = earlier.isResumed || earlier.hasUncopied || logs.some(({ state }) => state !== 'there');
+  const obstacles = [
+    ...findObstacles(observed, target, earlier, logs),
+    ...findOutdatedServers(target.joining, target.clusterId),
   ];
-  const hasUncopied = [...observed.registers.values()].some((chain) => isUncopied(point.id, chain));
-  const hasBegunToOpen = isResumed && unfinished.kind === 'opening' && unfinished.restore.appendFirst;
-  const appendFirst = observed.appendFirst || hasUncopied || hasBegunToOpen;
-  const hasWork = isResumed || hasUncopied || logs.some(({ state }) => state !== 'there');
-  const damaged = [...(observed.unreadable ?? [])];
-  const incomplete = hasWork ? observed.incomplete : undefined;
-  const doubts = hasWork ? (observed.doubts ?? []) : [];
-  // A better moment may have later entries of any log.
-  const doubtedLogs = doubts.length > 0 ? logs.map(({ logId }) => logId) : [];
-  const damagedLogs = [
-    ...new Set([...(incomplete ?? []), ...damaged.map(([logId]) => logId), ...doubtedLogs]),
-  ];
-  const { needs, given } = planConsents(
-    damagedLogs.map((logId) => ({ kind: 'accept-loss', subject: logId }) as const),
-    ({ subject }) => observed.acceptLoss?.has(subject) === true,
-  );
-  const isRefused = problems.length > 0 || given.length < needs.length;
-  const decision = isRefused ? 'refuse' : hasWork ? 'apply' : 'nothing to do';
-  const held = new Set(point.logs.map(({ logId }) => logId));
+  const losses = findLosses(observed, hasWork);
+  const decision = decide(obstacles, losses, hasWork);
+  const remarks = obstacles.length === 0 ? notes : [];
   return {
     schemaVersion: 1,
     kind: 'restore-point',
     command: 'restore',
     cluster: { id: cluster.clusterId, name: cluster.name },
     decision,
-    problems: [
-      ...problems,
-      ...listOf(incomplete && describeIncomplete({ at: point.at, incomplete })),
-      ...damaged.map(([logId, spans]) => describeDamage(logId, spans)),
-      ...doubts,
-      ...(problems.length > 0 ? [] : notes),
-    ],
-    needs,
-    given,
-    assumptions:
-      decision === 'apply'
-        ? listOf(
-            replaces?.length !== 0 && REPLACED_IS_UNUSED,
-            NO_NEWER_DATA,
-            ...unsignedAssumption(observed),
-            findPointDoubt(point),
-            observed.isArchived && NO_REFILLED_POSITIONS,
-            isLost &&
-              unreachable.length > 0 &&
-              `The disks of ${listed(unreachable)} are lost too. They could not be examined, and are left out.`,
-          )
-        : [],
-    repository,
+    problems: [...obstacles, ...losses.descriptions, ...remarks],
+    needs: losses.needs,
+    given: losses.given,
+    assumptions: decision === 'apply' ? listAssumptions(observed, target) : [],
+    repository: observed.repository,
     point: toPlannedPoint(point, observed.isArchived),
     ...omitUndefined({
-      requested,
-      requestedAt,
-      nextAt,
-      replaces,
+      requested: observed.requested,
+      requestedAt: observed.requestedAt,
+      nextAt: observed.nextAt,
+      replaces: observed.replaces,
       incomplete: observed.incomplete,
       newer: observed.newer,
       unread: observed.unread,
       transferMs: observed.transferMs,
+      doubts: unlessEmpty(losses.doubts),
+      appendFirst: unlessFalse(observed.appendFirst || earlier.requiresAppendFirst),
+      bypassed: unlessEmpty(bypassed),
+      isResumed: unlessFalse(earlier.isResumed),
+      abandons: earlier.abandons,
+      newClusterId: target.newClusterId,
+      admit: unlessEmpty(target.joining.map(({ serverId, storeId }) => ({ server: serverId, storeId }))),
+      later: observed.later,
+      unheard: unlessEmpty(target.unheard),
     }),
-    ...(doubts.length > 0 && { doubts }),
-    ...(appendFirst && { appendFirst }),
-    ...(bypassed.length > 0 && { bypassed }),
-    ...(isResumed && { isResumed }),
-    ...(other && ofEarlier.length === 0 && { abandons: other.point }),
-    ...(newClusterId && { newClusterId }),
-    ...(joining.length > 0 && {
-      admit: joining.map(({ serverId, storeId }) => ({ server: serverId, storeId })),
-    }),
-    ...(later && { later }),
-    ...(isLost && unreachable.length > 0 && { unheard: unreachable }),
-    servers,
+    servers: target.servers,
     logs,
-    createdLater: observed.knownLogs.filter(
-      (logId) => !held.has(logId) && !observed.incomplete?.includes(logId),
-    ),
-    ...(leftBehind.length > 0 && { leftBehind }),
+    createdLater: listCreatedLater(observed),
+    ...omitUndefined({ leftBehind: unlessEmpty(leftBehind) }),
   };
+}
+
+function unlessEmpty<T>(items: readonly T[]): readonly T[] | undefined {
+  return items.length > 0 ? items : undefined;
+}
+
+function unlessFalse(value: boolean): true | undefined {
+  return value ? true : undefined;
+}
+
+function decide(
+  obstacles: readonly string[],
+  losses: Losses,
+  hasWork: boolean,
+): RestorePointPlan['decision'] {
+  if (obstacles.length > 0) return 'refuse';
+  const isEveryLossAccepted = missingFlags(losses).length === 0;
+  if (!isEveryLossAccepted) return 'refuse';
+  return hasWork ? 'apply' : 'nothing to do';
+}
+
+/** A log needs `--accept-loss` if the moment lacks some of its entries, or if a better moment may exist. */
+function findLosses(observed: PointInput, hasWork: boolean): Losses {
+  const { point, logs, acceptLoss } = observed;
+  // Once the restore has finished, the choice of its moment needs no further consent.
+  const incomplete = hasWork ? observed.incomplete : undefined;
+  const doubts = hasWork ? (observed.doubts ?? []) : [];
+  const damaged = observed.unreadable ?? new Map<LogId, readonly Span[]>();
+  // A better moment may have later entries of any log.
+  const doubted = doubts.length > 0 ? logs.map(({ log }) => log.logId) : [];
+
+  const atRisk = new Set([...(incomplete ?? []), ...damaged.keys(), ...doubted]);
+  const risks = [...atRisk].map((logId) => ({ kind: 'accept-loss', subject: logId }) as const);
+  const { needs, given } = planConsents(risks, ({ subject }) => acceptLoss?.has(subject) === true);
+  const descriptions = listOf(
+    incomplete && describeIncomplete({ at: point.at, incomplete }),
+    ...[...damaged].map(([logId, spans]) => describeDamage(logId, spans)),
+    ...doubts,
+  );
+  return { needs, given, descriptions, doubts };
+}
+
+function findTarget({ cluster, point, servers, empty }: PointInput): Target {
+  const { isLost = false, joining = [], unreachable = [] } = empty ?? {};
+  const newClusterId = isLost ? deriveClusterId(cluster.clusterId, point.id, joining) : undefined;
+  return {
+    clusterId: newClusterId ?? cluster.clusterId,
+    newClusterId,
+    servers: [...new Set([...servers, ...joining.map(({ serverId }) => serverId)])].sort(),
+    joining,
+    unheard: isLost ? unreachable : [],
+  };
+}
+
+function examineEarlierRun(observed: PointInput, servers: ServerId[]): EarlierRun {
+  const { point, registers, mayAbandon, status = { kind: 'none' } } = observed;
+  const hasUncopied = [...registers.values()].some((chain) => isUncopied(point.id, chain));
+  if (!hasStepsLeft(status))
+    return {
+      isResumed: false,
+      hasUncopied,
+      requiresAppendFirst: hasUncopied,
+      obstacles: [],
+      abandons: undefined,
+    };
+
+  const isResumed = status.restore.point.id === point.id;
+  const isOpeningFirst = status.kind === 'opening' && status.restore.appendFirst === true;
+  const obstacles = findEarlierObstacles(status, { point, mayAbandon, servers });
+  const isAbandoned = !isResumed && obstacles.length === 0;
+  return {
+    isResumed,
+    hasUncopied,
+    requiresAppendFirst: hasUncopied || (isResumed && isOpeningFirst),
+    obstacles,
+    abandons: isAbandoned ? status.restore.point : undefined,
+  };
+}
+
+/** Returns only the first kind of obstacle that applies, because the later kinds may merely follow from it. */
+function findObstacles(
+  observed: PointInput,
+  { clusterId, servers }: Target,
+  earlier: EarlierRun,
+  logs: readonly PlannedLog[],
+): readonly string[] {
+  if (earlier.obstacles.length > 0) return earlier.obstacles;
+  const inCluster = findPointObstacles({ ...observed, cluster: { clusterId }, servers });
+  if (inCluster.length > 0) return inCluster;
+  const needsServers = logs.some(({ state }) => state === 'to restore');
+  return needsServers ? (observed.misplaced ?? []) : [];
+}
+
+function listAssumptions(observed: PointInput, { unheard }: Target): string[] {
+  const isCopy = observed.replaces?.length === 0;
+  return listOf(
+    !isCopy && REPLACED_IS_UNUSED,
+    NO_NEWER_DATA,
+    ...unsignedAssumption(observed),
+    findPointDoubt(observed.point),
+    observed.isArchived && NO_REFILLED_POSITIONS,
+    unheard.length > 0 &&
+      `The disks of ${listed(unheard)} are lost too. They could not be examined, and are left out.`,
+  );
+}
+
+/** A log that an incomplete moment lacks did exist at the time. */
+function listCreatedLater({ point, knownLogs, incomplete = [] }: PointInput): LogId[] {
+  const existing = new Set([...point.logs.map(({ logId }) => logId), ...incomplete]);
+  return knownLogs.filter((logId) => !existing.has(logId));
 }
 
 /** A restore never finishes that of another moment. The operator must say which of the two is meant. */
@@ -321,34 +305,37 @@ const NO_NEWER_DATA =
 export const NO_REFILLED_POSITIONS: string =
   'No lost object of this moment was replaced with entries from servers that had been rolled back.';
 
-function plannedLog(observed: PointInput, held: HeldLog): RestorePointPlan['logs'][number] {
+function planLog(observed: PointInput, held: HeldLog): PlannedLog {
   const { log, objects, bytes, heldTo } = held;
   const { logId, from, end, gaps } = log;
-  const state = stateOf(observed, log);
-  const unreadable = observed.unreadable?.get(logId);
   return {
     logId,
     from,
     end,
     objects,
     bytes,
-    state,
-    ...(gaps && { gaps }),
-    ...(unreadable && { unreadable }),
-    ...(heldTo > end && { laterTo: heldTo }),
+    state: findLogState(observed, log),
+    ...omitUndefined({
+      gaps,
+      unreadable: observed.unreadable?.get(logId),
+      laterTo: heldTo > end ? heldTo : undefined,
+    }),
   };
 }
 
-function stateOf({ registers, point, activeOn, isEarlier }: PointInput, { logId, end }: HeldLog['log']) {
+function findLogState(observed: PointInput, { logId, end }: HeldLog['log']): PlannedLog['state'] {
+  const { registers, point, activeOn, isEarlier } = observed;
   const chain = registers.get(logId);
   const first = chain?.segments[0];
-  if (isEarlier && first !== undefined && first.index > 0) return 'there';
-  if (chain === undefined || first?.end !== end || !isRestoredFrom(point.id, logId, first.logletId))
-    return 'to restore';
+  if (chain === undefined || first === undefined) return 'to restore';
+
+  const hasTrimmedFirstSegment = first.index > 0;
+  if (isEarlier && hasTrimmedFirstSegment) return 'there';
+  const beginsWithPoint = first.end === end && isRestoredFrom(point.id, logId, first.logletId);
+  if (!beginsWithPoint) return 'to restore';
+
   const { logletId, durability, nodeset } = lastSegment(chain);
-  const isActive = containsCommitQuorum(
-    quorumSystem(durability, nodeset),
-    activeOn.get(logletId) ?? new Set(),
-  );
-  return isActive ? 'there' : 'to go on';
+  const activeServers = activeOn.get(logletId) ?? new Set();
+  const acceptsAppends = containsCommitQuorum(quorumSystem(durability, nodeset), activeServers);
+  return acceptsAppends ? 'there' : 'to go on';
 }

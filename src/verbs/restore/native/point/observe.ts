@@ -30,8 +30,8 @@ import { withCatalogue } from '../../../../repository/native/catalogue/store.ts'
 import { SHARED_BYTES, withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { withSavedListings } from '../../../../repository/native/savedListings.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
-import type { RestorePointPlan } from './draft.ts';
 import { planRestorePoint } from './plan.ts';
+import type { RestorePointPlan } from './schema.ts';
 
 export interface PointRequest extends Pick<Destination, 'asCopy' | 'from'> {
   /** The value of `--to`. A relative time was made absolute. */

@@ -2,7 +2,7 @@ import { sumBy } from '../../../../core/compare.ts';
 import { MIB, SECOND_MS } from '../../../../core/quantities.ts';
 import { durationText, listOf, momentText, plural } from '../../../../core/text.ts';
 import type { Prompter } from '../../../../system/ports.ts';
-import type { RestorePointPlan } from './draft.ts';
+import type { RestorePointPlan } from './schema.ts';
 
 /** The choice between opening the logs before and after their history is copied. */
 

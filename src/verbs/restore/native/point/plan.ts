@@ -17,8 +17,9 @@ import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePlanKind } from '../../../planTarget.ts';
 import { timingText } from '../timing.ts';
 import { applyRestorePoint, openPlannedCut, restoreSteps } from './apply.ts';
-import { draftRestorePoint, type RestorePointPlan } from './draft.ts';
+import { draftRestorePoint } from './draft.ts';
 import { orderText } from './order.ts';
+import type { RestorePointPlan } from './schema.ts';
 import {
   cutTitle,
   incompleteText,

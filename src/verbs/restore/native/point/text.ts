@@ -17,8 +17,8 @@ import {
 import type { PlanAction } from '../../../../plans/plan.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { timingText } from '../timing.ts';
-import type { PlannedPoint, RestorePointPlan } from './draft.ts';
 import { orderText } from './order.ts';
+import type { PlannedPoint, RestorePointPlan } from './schema.ts';
 
 /** Formats the plan of a whole-cluster restore for the operator to review. */
 export function restorePointText(plan: RestorePointPlan, { table }: Output): string {
