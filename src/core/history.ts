@@ -37,21 +37,23 @@ export interface HistoryObservation {
 /** Lists the clusters whose history may be meant. With more than one, the operator must choose. */
 export function chooseHistory(observed: HistoryObservation): ClusterId[] {
   const recorded = chooseByRecords(observed);
-  const undecided = listUndecided(observed, recorded);
   const configured = listOwn(observed).find((id) => id === observed.unlinked?.clusterId);
   const lost = configured ? listLostNamesakes(observed, observed.clusters.get(configured)?.lastAt ?? 0) : [];
-  return [...new Set([...recorded, ...undecided, ...lost])];
+  return [...new Set([...recorded, ...lost])];
 }
 
 function chooseByRecords(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
-  const isNamed = (id: ClusterId): boolean => clusters.get(id)?.name === destination.name;
+  const isNamed = (id: ClusterId): boolean =>
+    destination.name !== undefined && clusters.get(id)?.name === destination.name;
   const configured = findConfigured(observed);
   if (configured === undefined) {
     const all = filterRestorable(observed, listWithBackups(observed));
     const originals = all.filter((id) => !lineage.isCopy(id));
     const named = destination.asCopy ? [] : all.filter(isNamed);
-    return [originals.filter(isNamed), named, originals].find(({ length }) => length > 0) ?? all;
+    // A replacement may have another name.
+    const namedOriginals = filterRestorable(observed, lineage.withSuccessors(originals.filter(isNamed)));
+    return [namedOriginals, named, originals].find(({ length }) => length > 0) ?? all;
   }
   const originals = filterRestorable(observed, lineage.listOriginals(configured));
   // Repeating the command that made a copy refreshes it.
@@ -93,25 +95,6 @@ function filterRestorable({ lineage, clusters }: HistoryObservation, ids: readon
   return contenders.filter((id) => clusters.get(id)?.hasCuts || lineage.findRestore(id));
 }
 
-/**
- * Lists the copies that may have replaced one of these clusters. Releases up to 0.6.0 did not record the
- * difference, so the operator must decide, unless the source has gained entries and has run for longer.
- */
-export function listUndecided(observed: HistoryObservation, ids: readonly ClusterId[]): ClusterId[] {
-  const { lineage, clusters } = observed;
-  const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
-  const found = new Set(ids);
-  for (const source of found)
-    for (const { clusterId, undeclared } of lineage.listUndeclared(source)) {
-      const heirs = lineage.withSuccessors([clusterId]);
-      if (!undeclared?.hasOwnEntries && heirs.length === 1) continue;
-      const hasOutlived = heirs.some((id) => findLastAt(id) > findLastAt(source));
-      if (!hasOutlived && undeclared?.hasSourceContinued) continue;
-      for (const id of lineage.filterContenders(heirs, clusters)) found.add(id);
-    }
-  return [...found].filter((id) => !ids.includes(id));
-}
-
 /** Lists the contenders that have the destination's name, and are not copies. */
 export function listNamesakes(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
@@ -150,13 +133,9 @@ export function listReplaced(observed: HistoryObservation, history: ClusterId): 
   const { lineage, clusters, destination } = observed;
   if (destination.asCopy) return [];
   const own = listOwn(observed);
-  // A choice of an undecided copy says that it has replaced its original.
-  const isUndecided = listUndecided(observed, chooseByRecords(observed)).includes(history);
-  const chosen = listOf(history, isUndecided && lineage.findOriginal(history));
-  const related = chosen.flatMap((id) => lineage.listFamily(id));
+  const related = lineage.listFamily(history);
   const isOwn = own.some((id) => related.includes(id));
-  const names = chosen.map((id) => clusters.get(id)?.name);
-  const isNamesake = names.includes(destination.name);
+  const isNamesake = clusters.get(history)?.name === destination.name;
   const offered = chooseHistory(observed).filter((id) => related.includes(id));
   const rivals = lineage.filterContenders([...lineage.listSuccessors(history), ...offered], clusters);
   const replaced = new Set(isOwn || isNamesake ? [history, ...rivals, ...own] : own);
@@ -174,8 +153,7 @@ export function listToMeasure(observed: HistoryObservation): ClusterId[] {
     if (configured === undefined || id === configured) return true;
     if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
     if (lineage.listFamily(configured).includes(id)) return false;
-    const mayCompete = clusters.get(id)?.name === destination.name || lineage.findRestore(id)?.undeclared;
-    return Boolean(mayCompete) || lineage.listOriginals(configured).includes(id);
+    return clusters.get(id)?.name === destination.name || lineage.listOriginals(configured).includes(id);
   };
   const considered = lineage.withSuccessors([...clusters.keys()].filter(isConsidered));
   return considered.filter((id) => lineage.listReplacements(id).length > 0);

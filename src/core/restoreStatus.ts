@@ -7,10 +7,11 @@ import { formatTime } from './moment.ts';
 import { isRestoredFrom } from './restorePoint.ts';
 import { describeRestoring, type RestoreState } from './restoreState.ts';
 
-/** The repository's account of the restore. Releases up to 0.6.0 recorded no `intent`. */
+/** The repository's account of the restore. */
 export interface RestoreOrigin extends Pick<RestoreState, 'source' | 'formerId' | 'point'> {
   readonly logs: readonly { readonly logId: LogId }[];
-  readonly intent?: Pick<RestoreState, 'replaces'> & { readonly isFinished: boolean };
+  /** `isFinished` is `undefined` if the repository has no record of the restore. */
+  readonly intent: Pick<RestoreState, 'replaces'> & { readonly isFinished: boolean | undefined };
 }
 
 export interface ObservedLogs {
@@ -76,12 +77,14 @@ export function judgeRestore({ record, origin, logs }: RestoreObservation): Rest
   const loglets = logs === 'unknown' ? [] : logs.loglets;
   const servers = loglets.flatMap(({ nodeset }) => nodeset.map(({ serverId }) => serverId));
   const { source, formerId, point, intent } = origin;
-  const restore = { source, point, servers, ...omitUndefined({ formerId, replaces: intent?.replaces }) };
-  if (intent?.isFinished) return { kind: 'finished', restore };
+  const hasRecord = intent.isFinished !== undefined;
+  const replaces = hasRecord ? intent.replaces : undefined;
+  const restore = { source, point, servers, ...omitUndefined({ formerId, replaces }) };
+  if (intent.isFinished) return { kind: 'finished', restore };
   if (logs === 'unknown') return { kind: 'unknown' };
   const missing = listMissing(origin, logs);
-  // Without an intent, only the logs show the end of a restore.
-  if (intent === undefined && missing.length === 0) return { kind: 'finished', restore };
+  // Without a record, only the logs show the end of a restore.
+  if (!hasRecord && missing.length === 0) return { kind: 'finished', restore };
   const isUnseen = logs.registers === 'unknown' && !logs.hasAllServers;
   if (record === 'unknown' && (missing.length === 0 || isUnseen)) return { kind: 'unknown' };
   const obstacle = findObstacle({ restore, missing, isRecorded: false }, origin, logs);
@@ -101,12 +104,12 @@ function judgeRecorded(
 ): RestoreStatus {
   if (restore.stage === 'finished') {
     const isUnpublished =
-      typeof found === 'object' ? !found.intent?.isFinished : found === 'none' || found === 'begun';
+      typeof found === 'object' ? !found.intent.isFinished : found === 'none' || found === 'begun';
     return { kind: isUnpublished ? 'unpublished' : 'finished', restore };
   }
   // A cluster that receives further logs keeps the origin of its first restore.
   const origin = typeof found === 'object' && found.point.id === restore.point.id ? found : undefined;
-  const hasFinished = origin?.intent?.isFinished === true;
+  const hasFinished = origin?.intent.isFinished === true;
   if (logs === 'unknown') return { kind: hasFinished ? 'outdated record' : restore.stage, restore };
   const progress = { restore, missing: origin ? listMissing(origin, logs) : [], isRecorded: true };
   const obstacle = findObstacle(progress, origin, logs);
@@ -134,7 +137,7 @@ function findObstacle(
   { registers, outdated }: ObservedLogs,
 ): UnfinishedRestore | undefined {
   if (registers === 'unknown') return undefined;
-  const logIds = origin?.intent?.isFinished === false ? origin.logs.map(({ logId }) => logId) : [];
+  const logIds = origin?.intent.isFinished === false ? origin.logs.map(({ logId }) => logId) : [];
   const recreated = logIds.filter((logId) => {
     const chain = registers.get(logId);
     return chain?.segments[0]?.index === 0 && !beginsWithRestored(chain, progress.restore);

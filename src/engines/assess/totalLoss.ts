@@ -11,7 +11,7 @@ import {
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
-import type { Restore } from '../../core/lineage.ts';
+import { isReplacing } from '../../core/lineage.ts';
 import type { RestoreState } from '../../core/restoreState.ts';
 import { logsText, momentText } from '../../core/text.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
@@ -22,7 +22,6 @@ import type { Cluster } from '../native/cluster.ts';
 import { AmbiguousHistory } from '../native/load/chooseHistory.ts';
 import type { Preview } from '../native/load/choosePoint.ts';
 import { previewLatest } from '../native/load/choosePoint.ts';
-import { ClusterHistories } from '../native/load/clusterHistories.ts';
 import type { StoredCut } from '../native/load/cuts.ts';
 import { findExactCut, findNewestCut } from '../native/load/cuts.ts';
 import { describeLostNamesakes } from '../native/load/namesakes.ts';
@@ -102,8 +101,8 @@ async function assessNewLogs(
 }
 
 /**
- * Reports that a restore has replaced a cluster that still has its logs. `isThorough` includes the restores of
- * earlier releases, at the cost of requests for every cluster in the repository. Throws `PortError`.
+ * Reports that a restore has replaced a cluster that still has its logs. `isThorough` includes the restores
+ * that have no record, at the cost of requests for every cluster in the repository. Throws `PortError`.
  */
 export async function assessReplacement(
   { archive }: Cluster,
@@ -112,20 +111,16 @@ export async function assessReplacement(
 ): Promise<Finding[]> {
   if (archive === undefined || observation.registers.length === 0) return [];
   const replacement =
-    (await findReplacement(archive)) ?? (isThorough && (await findEarlierReplacement(archive)));
+    (await findReplacement(archive)) ?? (isThorough && (await findUnrecordedReplacement(archive)));
   return replacement ? [reportReplacement(replacement)] : [];
 }
 
-/** Releases up to 0.6.0 did not record replacements, so they must be derived from the clusters' backups. */
-async function findEarlierReplacement({
+async function findUnrecordedReplacement({
   repository,
   clusterId,
-}: ArchiveLocation): Promise<Restore | undefined> {
-  const mayReplace = ({ intent, source, formerId }: Origin): boolean =>
-    intent === undefined && [source, formerId].includes(clusterId);
-  if (!(await readOrigins(repository)).some(mayReplace)) return undefined;
-  const { lineage } = await ClusterHistories.read(repository);
-  return lineage.listReplacements(clusterId).at(-1);
+}: ArchiveLocation): Promise<Origin | undefined> {
+  const origins = await readOrigins(repository);
+  return origins.findLast(({ intent }) => intent.isFinished === undefined && isReplacing(intent, clusterId));
 }
 
 /** Until a restored cluster has backups of its own, a total loss returns it to the restored moment. */

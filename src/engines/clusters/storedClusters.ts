@@ -2,7 +2,6 @@ import { extractCluster } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { ignoreDrError } from '../../core/errors.ts';
-import { listUndecided } from '../../core/history.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { clusterId } from '../../core/ids.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
@@ -86,11 +85,7 @@ async function followSuccession(
   const offered =
     originals.length === 0
       ? copies
-      : [
-          ...originals,
-          ...listUndecided(observed, originals).map(findConfigured),
-          ...(originals.some(isNamed) ? [] : copies.filter(isNamed)),
-        ];
+      : [...originals, ...(originals.some(isNamed) ? [] : copies.filter(isNamed))];
 
   const shown = [...byId].filter(([id]) => id === wanted.id || offered.includes(id));
   return await TaskPool.each(shown, 1, async ([id, cluster]) => {

@@ -10,7 +10,7 @@ import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import { findArchivedMoment, newestFirst } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { listOrigins, writeOrigin } from '../../../repository/native/origins.ts';
+import { listOrigins, preserveOrigin } from '../../../repository/native/origins.ts';
 import { countByCluster, findClaimed } from '../../../repository/native/resolve/claims.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { toNativeCut } from '../../../repository/native/resolve/open.ts';
@@ -42,15 +42,14 @@ export interface SourceRetention {
   readonly archivedFrom?: number;
 }
 
-type Pruning = Pick<BackedUpCluster, 'archive' | 'clock' | 'name'>;
+type Pruning = Pick<BackedUpCluster, 'archive' | 'clock'>;
 
 /** Returns `undefined` for a cluster that was not restored, which saves a listing of the whole repository. */
 async function readHistories({
   archive: { repository, clusterId },
-  name,
 }: Pruning): Promise<ClusterHistories | undefined> {
   const origins = await unlessSigned(listOrigins(repository, clusterId));
-  return origins.length === 0 ? undefined : await ClusterHistories.read(repository, { clusterId, name });
+  return origins.length === 0 ? undefined : await ClusterHistories.read(repository);
 }
 
 /**
@@ -98,7 +97,7 @@ export async function planSourcesPrune(
  * of its backups predates their trim. Backups that this very prune deletes still count, because it deletes them last.
  */
 async function spareClaimed(
-  { archive, clock }: Pick<BackedUpCluster, 'archive' | 'clock'>,
+  { archive, clock }: Pruning,
   plans: readonly SourcePrune[],
 ): Promise<SourcePrune[]> {
   const repository = withCatalogue(archive.repository, clock);
@@ -128,7 +127,7 @@ async function spareClaimed(
 
 function describeContinued(clusterId: ClusterId): string {
   return (
-    `Cluster ${clusterId} was still in use after it was replaced. ` +
+    `Cluster ${clusterId} may still have been in use after it was replaced. ` +
     'If this cluster is production, run `vlog-dr backup --as-production`.'
   );
 }
@@ -202,14 +201,8 @@ export async function applySourcesPrune(cluster: Pruning, plans: readonly Source
   const histories = await readHistories(cluster);
   for (const id of [clusterId, ...plans.map((plan) => plan.clusterId)]) {
     const origin = histories?.lineage.findRestore(id);
-    if (origin === undefined || origin.intent !== undefined || !origin.isFinished) continue;
-    const intent = {
-      name: (await histories?.findName(id)) ?? cluster.name,
-      replaces: origin.replaces,
-      isFinished: true,
-    };
     // An account that only prunes may lack the permission to write.
-    await ignorePortError(() => writeOrigin(repository, { ...origin, intent }), 'denied');
+    if (origin !== undefined) await ignorePortError(() => preserveOrigin(repository, origin), 'denied');
   }
   // A restore may have inherited objects since the plan was made.
   const final = await spareClaimed(cluster, plans);

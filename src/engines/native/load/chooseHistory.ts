@@ -36,7 +36,7 @@ export async function observeHistories(
 ): Promise<Histories> {
   const view = withSavedListings(repository);
   const [reader, withCuts] = await Promise.all([
-    ClusterHistories.read(view, destination),
+    ClusterHistories.read(view),
     listed ?? listWithCuts(new RestorePoints(view)),
   ]);
   const { lineage, points } = reader;

@@ -2,7 +2,6 @@ import { extractCluster } from '../../../config/edits.ts';
 import { parseConfigText } from '../../../config/parse.ts';
 import { largest } from '../../../core/compare.ts';
 import { ignoreDrError } from '../../../core/errors.ts';
-import type { Destination } from '../../../core/history.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import type { ClusterProgress, Restore } from '../../../core/lineage.ts';
 import { ClusterLineage } from '../../../core/lineage.ts';
@@ -10,7 +9,7 @@ import { listOf, momentText, plural } from '../../../core/text.ts';
 import { loadConfig } from '../../../repository/identity.ts';
 import { newestFirst } from '../../../repository/native/moments/moments.ts';
 import { listRecentPeriods, readBatch } from '../../../repository/native/moments/periods.ts';
-import type { Origin } from '../../../repository/native/origins.ts';
+import { type Origin, toRestore } from '../../../repository/native/origins.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { MeasuredBackups } from '../../../repository/native/succession.ts';
 import { listGrowth, measureBackups, readOrigins, sumEnds } from '../../../repository/native/succession.ts';
@@ -18,7 +17,6 @@ import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { searchCuts } from './cuts.ts';
-import { inferRestore } from './earlierOrigins.ts';
 
 export type ClassifiedOrigin = Origin & Restore;
 
@@ -42,18 +40,11 @@ export class ClusterHistories {
     this.points = new RestorePoints(repository);
   }
 
-  /** `configured` supplies the name of a cluster that may have no backups yet. */
-  static async read(
-    repository: Repository,
-    configured: Partial<Destination> = {},
-  ): Promise<ClusterHistories> {
+  static async read(repository: Repository): Promise<ClusterHistories> {
     const origins = await readOrigins(repository);
     const histories = new ClusterHistories(repository, origins);
-    for (const { clusterId, intent } of origins) {
-      if (intent !== undefined) histories.#names.set(clusterId, intent.name);
-      else if (clusterId === configured.clusterId)
-        histories.#names.set(clusterId, (await histories.findName(clusterId)) ?? configured.name);
-    }
+    for (const { clusterId, intent } of origins)
+      if (intent.name !== undefined) histories.#names.set(clusterId, intent.name);
     const classified = await TaskPool.each(origins, 1, (origin) => histories.#classify(origin));
     histories.#lineage = new ClusterLineage(classified);
     return histories;
@@ -105,8 +96,9 @@ export class ClusterHistories {
     const name = (await this.findName(clusterId)) ?? 'a cluster of unknown name';
     const { lastAt, entries } = await this.measure(clusterId);
     const restore = this.lineage.findRestore(clusterId);
-    const replacement = this.lineage.listReplacements(clusterId).at(-1);
+    const replacement = this.lineage.listReplacements(clusterId).findLast(({ intent }) => intent.isFinished);
     const then = replacement?.replaces.find((one) => one.clusterId === clusterId)?.entries;
+    const isRoleUnknown = restore !== undefined && restore.intent.isFinished === undefined;
     const countSince = (before: bigint): string => plural(largest(0n, entries - before), 'entry');
     const description = listOf(
       restore === undefined
@@ -114,10 +106,8 @@ export class ClusterHistories {
         : `${name}, restored at ${momentText(restore.restoredAt)} from cluster ${restore.source}, ` +
             `as of ${momentText(restore.point.at)}.`,
       restore?.isFinished === false && 'That restore was not finished.',
-      this.lineage.isCopy(clusterId) &&
-        (this.lineage.listFamily(clusterId).every((id) => this.#origins.get(id)?.intent)
-          ? 'It is a copy.'
-          : 'It counts as a copy, but the release that restored it did not record whether it is one.'),
+      isRoleUnknown && 'No record says whether it is a replacement or a copy.',
+      this.lineage.isCopy(clusterId) && 'It is a copy.',
       restore !== undefined && `It has backed up ${countSince(sumEnds(restore.logs))} of its own.`,
       replacement &&
         `Another restore replaced it at ${momentText(replacement.restoredAt)}` +
@@ -130,12 +120,8 @@ export class ClusterHistories {
   }
 
   async #classify(origin: Origin): Promise<ClassifiedOrigin> {
-    const { clusterId, formerId, intent } = origin;
-    if (intent !== undefined) return { ...origin, ...intent };
-    const name = (await this.findName(clusterId)) ?? (formerId && (await this.findName(formerId)));
-    const own = { ...(await this.measure(clusterId)), name };
-    const source = { ...(await this.measure(origin.source)), name: await this.findName(origin.source) };
-    return inferRestore({ origin, own, source, isFinished: await this.#hasAllLogs(origin) }, this.#origins);
+    const isFinished = origin.intent.isFinished ?? (await this.#hasAllLogs(origin));
+    return { ...toRestore(origin), isFinished };
   }
 
   /** Whether the backups of a restored cluster show every log of its origin. */

@@ -12,6 +12,7 @@ import {
 } from '../../../repository/native/moments/moment.ts';
 import { type ArchiveLocation, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
 import type { Origin } from '../../../repository/native/origins.ts';
+import { toRestore } from '../../../repository/native/origins.ts';
 import { findLastCutTime, readOrigins, sumEnds } from '../../../repository/native/succession.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
@@ -133,9 +134,7 @@ export async function warnOfStaleKey(
   const { repository, clusterId } = location;
   if (repository.signed === undefined) return;
   const interval = { after: await findLastCutTime(location), at: Infinity };
-  const restores = (await readOrigins(repository)).flatMap(({ intent, ...origin }) =>
-    intent ? { ...origin, ...intent } : [],
-  );
+  const restores = (await readOrigins(repository)).map(toRestore);
   let untrusted = await listUntrusted(location, await listRecentPeriods(location), interval);
   for (const successor of await listUntrustedSuccessors(location, restores))
     untrusted = untrusted.concat(await listUntrusted({ ...successor, repository }, [], interval));

@@ -7,7 +7,7 @@ import { mayBeRestored, restoredPrefix } from '../../../core/restorePoint.ts';
 import { endOfPrefix } from '../../../repository/keyRange.ts';
 import { dataPrefix, logletOfKey } from '../../../repository/native/data/format.ts';
 import type { ArchiveLocation } from '../../../repository/native/location.ts';
-import { listRecords, readRecord } from '../../../repository/native/origins.ts';
+import { listRecords, readRecord, toRestore } from '../../../repository/native/origins.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
@@ -38,7 +38,7 @@ export async function listUntrustedSuccessors(
   for (const [ref] of grouped(await listRecords(view), (one) => one.clusterId).values()) {
     if (ref?.kind !== 'replacement') continue;
     const origin = await ignoreDrError(() => ignorePortError(() => readRecord(view, ref), 'denied'));
-    if (origin !== undefined) claimed.push({ ...origin, ...origin.intent });
+    if (origin !== undefined) claimed.push(toRestore(origin));
     else if (cut !== undefined && (await hasRestoredLoglet(view, ref.clusterId, cut))) {
       const replaces = [{ clusterId, lastAt: 0 }];
       const point = { id: cut.id, at: 0 };

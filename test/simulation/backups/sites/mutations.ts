@@ -6,7 +6,11 @@ function mutation(name: string, code: string, instead: string, profile = 'sites'
 
 /** Bugs with which a restore returns another history than the one that was asked for. Most are rules of 0.6.0. */
 export const SITE_MUTATIONS: readonly Mutation[] = [
-  mutation('a restore under another name replaces its source', 'names.includes(destination.name);', 'true;'),
+  mutation(
+    'a restore under another name replaces its source',
+    'clusters.get(history)?.name === destination.name;',
+    'true;',
+  ),
   mutation(
     'a rebuild installs a restored loglet of which only some copies are complete',
     'copies.every(({ state }) => state.localTail >= end)',
@@ -86,11 +90,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'if (!isKnown && (await isRecreated(this.#deps.cluster, chain))) return false;',
     '',
   ),
-  mutation(
-    'a cluster with a new id hides the loss of its namesake',
-    '...undecided, ...lost]',
-    '...undecided]',
-  ),
+  mutation('a cluster with a new id hides the loss of its namesake', '...recorded, ...lost]', '...recorded]'),
   mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
   ...[
     ['a prune deletes inherited objects', 'plan.deleted.filter((key) => !claimed.has(key))', 'plan.deleted'],

@@ -10,6 +10,7 @@ import { exportCommand, type Holding } from '../../../reconstruct/holdings.ts';
 import { isRestoredAs } from '../../../restorePoint.ts';
 import type { RestoreState } from '../../../restoreState.ts';
 import { exportLaterCommand } from '../../../restoreState.ts';
+import type { RestoreOrigin } from '../../../restoreStatus.ts';
 import { intervals, listed, logsText, momentText } from '../../../text.ts';
 import type { Finding } from '../../finding.ts';
 import { worstFirst } from '../../finding.ts';
@@ -19,9 +20,11 @@ export function describeReplacement({
   clusterId,
   restoredAt,
   point,
-}: Pick<Restore, 'clusterId' | 'restoredAt' | 'point'>): string {
+  intent,
+}: Pick<Restore, 'clusterId' | 'restoredAt' | 'point'> & Pick<RestoreOrigin, 'intent'>): string {
+  const verb = intent.isFinished ? 'has replaced' : 'may have replaced';
   return (
-    `A restore has replaced this cluster: cluster ${clusterId} was restored at ${momentText(restoredAt)} to the ` +
+    `A restore ${verb} this cluster: cluster ${clusterId} was restored at ${momentText(restoredAt)} to the ` +
     `moment ${formatTime(point.at)}, and does not get the entries that are appended here. If it is production now, ` +
     'move the remaining clients to it, and stop this cluster. If it was only a rehearsal, run `vlog-dr backup --as-production` with this configuration.'
   );

@@ -215,6 +215,6 @@ async function findReplaced(
   const replaces = status.restore?.replaces;
   if (mayChangeRole(status) && asCopy) return [];
   if (mayChangeRole(status) && replaces !== undefined) return replaces;
-  const { lineage } = await ClusterHistories.read(requireArchive(cluster).repository, cluster);
+  const { lineage } = await ClusterHistories.read(requireArchive(cluster).repository);
   return lineage.findRestore(cluster.clusterId)?.replaces ?? replaces ?? [];
 }
