@@ -9,7 +9,7 @@ import {
 } from './codec/common.ts';
 import { type NextCommand, nextCommand } from './commandLine.ts';
 import type { ClusterId, LogId } from './ids.ts';
-import { progressSchema } from './lineage.ts';
+import { progressSchema } from './lineage/lineage.ts';
 import { formatTime } from './moment.ts';
 import { momentText } from './text.ts';
 

@@ -11,7 +11,7 @@ import { assertOneCluster } from '../../src/engines/native/observe/liveness.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { withInheritance } from '../../src/repository/native/inheritance/view.ts';
-import { listRecords, readOrigin } from '../../src/repository/native/origins.ts';
+import { listRecords, readOrigin } from '../../src/repository/native/lineage/origins.ts';
 import { encodeDocument, withDigest } from '../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../src/repository/restorePoints.ts';

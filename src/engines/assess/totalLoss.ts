@@ -11,20 +11,20 @@ import {
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
-import { isReplacing } from '../../core/lineage.ts';
+import { isReplacing } from '../../core/lineage/lineage.ts';
 import type { RestoreState } from '../../core/restoreState.ts';
 import { logsText, momentText } from '../../core/text.ts';
+import type { Origin } from '../../repository/native/lineage/origins.ts';
+import { findReplacement, readOrigins } from '../../repository/native/lineage/restores.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
-import type { Origin } from '../../repository/native/origins.ts';
-import { findReplacement, readOrigins } from '../../repository/native/succession.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Cluster } from '../native/cluster.ts';
-import { AmbiguousHistory } from '../native/load/chooseHistory.ts';
 import type { Preview } from '../native/load/choosePoint.ts';
 import { previewLatest } from '../native/load/choosePoint.ts';
 import type { StoredCut } from '../native/load/cuts.ts';
 import { findExactCut, findNewestCut } from '../native/load/cuts.ts';
-import { describeLostNamesakes } from '../native/load/namesakes.ts';
+import { AmbiguousHistory } from '../native/load/lineage/chooseHistory.ts';
+import { describeLostNamesakes } from '../native/load/lineage/sameName.ts';
 import { newestPoint } from './backups.ts';
 
 /** Advises the restore of a cluster whose MetaStore and servers are empty. Throws `PortError`. */

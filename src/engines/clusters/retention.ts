@@ -4,7 +4,7 @@ import { clusterId } from '../../core/ids.ts';
 import { DAY_MS, HOUR_MS } from '../../core/quantities.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { readRestoreState } from '../../log/restoreState.ts';
-import { listOrigins } from '../../repository/native/origins.ts';
+import { listOrigins } from '../../repository/native/lineage/origins.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { listAncestry } from '../../repository/restate/bases/branches.ts';
 import { listRetainedBranches } from '../../repository/restate/records/pruneBranches.ts';

@@ -4,7 +4,7 @@ import { plural } from '../../core/text.ts';
 import type { ObjectProblem } from '../../repository/checks/problem.ts';
 import { listFolders } from '../../repository/folders.ts';
 import { clustersIn } from '../../repository/identity.ts';
-import { listRecords, readOrigin as readNativeOrigin } from '../../repository/native/origins.ts';
+import { listRecords, readOrigin as readNativeOrigin } from '../../repository/native/lineage/origins.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { readOrigin as readRestateOrigin } from '../../repository/restate/bases/origins.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';

@@ -4,7 +4,7 @@ import { DrError } from '../../core/errors.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { HOUR_MS } from '../../core/quantities.ts';
 import { readRestoreState } from '../../log/restoreState.ts';
-import { listFormerIds } from '../../repository/native/origins.ts';
+import { listFormerIds } from '../../repository/native/lineage/origins.ts';
 import { listLineage } from '../../repository/restate/bases/origins.ts';
 import { rest } from '../../system/retry.ts';
 import type { Drivers } from '../clusters/drivers.ts';

@@ -1,7 +1,7 @@
 import { TaskPool } from '../../system/concurrency.ts';
 import { loadConfig, type SavedConfig } from '../identity.ts';
+import { listRecords, readOrigin } from '../native/lineage/origins.ts';
 import type { ArchiveLocation } from '../native/location.ts';
-import { listRecords, readOrigin } from '../native/origins.ts';
 import { configPrefix } from '../native/snapshots/format.ts';
 import { listed, lists, type Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';

@@ -5,7 +5,7 @@ import type { Clock, Reporter } from '../../system/ports.ts';
 import { withMethods } from '../../system/ports.ts';
 import { locateObject, logletOfKey, objectOfKey } from '../native/data/format.ts';
 import { toLocation } from '../native/inheritance/record.ts';
-import { listInheritances } from '../native/resolve/relatives.ts';
+import { listInheritances } from '../native/resolve/restoredLoglets.ts';
 import type { Repository } from '../repository.ts';
 import { findUnreadable } from './content.ts';
 import type { CheckedCluster } from './documents.ts';

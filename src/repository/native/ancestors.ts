@@ -7,7 +7,7 @@ import { isRestoredFrom } from '../../core/restorePoint.ts';
 import type { Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';
-import { type OriginLog, readOrigin, toOriginLog } from './origins.ts';
+import { type OriginLog, readOrigin, toOriginLog } from './lineage/origins.ts';
 import { documentRefs, newestFirst } from './snapshots/read.ts';
 
 interface StoredLog {

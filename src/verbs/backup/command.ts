@@ -23,7 +23,7 @@ import { backupRecords, type RecordsBackup } from '../../engines/restate/backup/
 import { logsIn, saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
-import { assertNotReplaced } from '../../engines/restate/moments/successor.ts';
+import { assertNotReplaced } from '../../engines/restate/moments/lineage/replacement.ts';
 import { byLogs } from '../../plans/text.ts';
 import { recordStopOfAllMoments } from '../../repository/native/moments/retention.ts';
 import { orInterrupted } from '../../system/retry.ts';

@@ -7,7 +7,7 @@ import { durationText } from '../../core/text.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
-import { theOnlyCluster } from '../../engines/restate/moments/lineage.ts';
+import { theOnlyCluster } from '../../engines/restate/moments/lineage/findBranch.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import type { App } from '../app.ts';
 

@@ -10,8 +10,8 @@ import { plural } from '../../core/text.ts';
 import { requireRestate } from '../../engines/clusters/connection.ts';
 import { type OpenMoment, openMoment } from '../../engines/restate/history/pastMoment.ts';
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
+import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
-import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
 

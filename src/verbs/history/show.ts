@@ -20,11 +20,11 @@ import {
   type TimelineRequest,
   type TimelineSource,
 } from '../../engines/restate/history/timeline.ts';
-import { listStretches } from '../../engines/restate/moments/currentBranch.ts';
-import { findClusterAt } from '../../engines/restate/moments/lineage.ts';
+import { listStretches } from '../../engines/restate/moments/lineage/currentBranch.ts';
+import { findClusterAt } from '../../engines/restate/moments/lineage/findBranch.ts';
+import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
 import { resolveTimeFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
-import { followSuccessor } from '../../engines/restate/moments/successor.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
 import type { App } from '../app.ts';
 import { describeUnmatchedKeys, listReadings, suggest } from '../objectNames.ts';

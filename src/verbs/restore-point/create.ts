@@ -15,7 +15,7 @@ import { observeRestore } from '../../engines/native/load/observeRestore.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
-import { assertNotReplaced } from '../../engines/restate/moments/successor.ts';
+import { assertNotReplaced } from '../../engines/restate/moments/lineage/replacement.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { CreatedPoint } from '../../repository/restorePoints.ts';
 import { orInterrupted } from '../../system/retry.ts';

@@ -5,7 +5,7 @@ import { replaceValue, sameCommand } from '../../cli/typed.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { AmbiguousHistory } from '../../engines/native/load/chooseHistory.ts';
+import { AmbiguousHistory } from '../../engines/native/load/lineage/chooseHistory.ts';
 import type { OpenCut } from '../../engines/native/load/openCut.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';

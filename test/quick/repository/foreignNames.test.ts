@@ -7,8 +7,8 @@ import { openRepositoryAt } from '../../../src/engines/common/openRepository.ts'
 import { BucketRepository } from '../../../src/repository/backends/bucketRepository.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { isOwnName } from '../../../src/repository/layout.ts';
+import { listRecords } from '../../../src/repository/native/lineage/origins.ts';
 import { parsePeriodKey } from '../../../src/repository/native/moments/format.ts';
-import { listRecords } from '../../../src/repository/native/origins.ts';
 import { listed } from '../../../src/repository/repository.ts';
 import { pointNameSchema } from '../../../src/repository/restorePoint.ts';
 import { PrivateKey } from '../../../src/repository/signed/key.ts';

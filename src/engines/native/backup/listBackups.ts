@@ -2,7 +2,7 @@ import { diffChains } from '../../../core/chainDiff.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import { listOrigins, type Origin } from '../../../repository/native/origins.ts';
+import { listOrigins, type Origin } from '../../../repository/native/lineage/origins.ts';
 import { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';

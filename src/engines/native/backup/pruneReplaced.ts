@@ -5,12 +5,12 @@ import { cataloguePrefix } from '../../../repository/native/catalogue/format.ts'
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
 import { toLocation } from '../../../repository/native/inheritance/record.ts';
+import { listOrigins, preserveOrigin } from '../../../repository/native/lineage/origins.ts';
 import type { ArchiveLocation } from '../../../repository/native/location.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import { findArchivedMoment, newestFirst } from '../../../repository/native/moments/moments.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { listOrigins, preserveOrigin } from '../../../repository/native/origins.ts';
 import { countByCluster, findClaimed } from '../../../repository/native/resolve/claims.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { toNativeCut } from '../../../repository/native/resolve/open.ts';
@@ -19,8 +19,8 @@ import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import type { BackedUpCluster } from '../cluster.ts';
-import { ClusterHistories } from '../load/clusterHistories.ts';
 import { findNewestCut } from '../load/cuts.ts';
+import { ClusterHistories } from '../load/lineage/clusterHistories.ts';
 import { verifyCut } from '../observe/verifyPoint.ts';
 
 /** What a prune deletes of a cluster from which the current one descends. */

@@ -1,5 +1,5 @@
 import { describeReplacement } from '../../../core/findings/native/checks/restores.ts';
-import { findReplacement } from '../../../repository/native/succession.ts';
+import { findReplacement } from '../../../repository/native/lineage/restores.ts';
 import type { Alarms } from '../../common/follow/alarms.ts';
 import { runTask } from '../../common/follow/loop.ts';
 import type { BackedUpCluster } from '../cluster.ts';

@@ -1,23 +1,28 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { type DrError, refusal } from '../../../core/errors.ts';
-import { chooseHistory, type Destination, listNamesakes, listReplaced } from '../../../core/history.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { type IncompleteMoment, offerIncomplete } from '../../../core/incompleteMoment.ts';
-import type { ClusterProgress } from '../../../core/lineage.ts';
+import {
+  chooseHistory,
+  type Destination,
+  listNamesakes,
+  listReplaced,
+} from '../../../core/lineage/history.ts';
+import type { ClusterProgress } from '../../../core/lineage/lineage.ts';
 import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
 import { logsText, plural } from '../../../core/text.ts';
-import type { LaterEntries } from '../../../repository/native/succession.ts';
-import { findLastCutTime, listGrowth } from '../../../repository/native/succession.ts';
+import type { LaterEntries } from '../../../repository/native/lineage/restores.ts';
+import { findLastCutTime, listGrowth } from '../../../repository/native/lineage/restores.ts';
 import type { NativePoint, RestorePoint } from '../../../repository/restorePoint.ts';
 import { type RestorePoints, unknownPoint } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
-import { ambiguous, type Histories, listOffered, observeHistories } from './chooseHistory.ts';
 import { assertUndamaged, type StoredCut } from './cuts.ts';
 import { findDoubts, toSelector } from './doubts.ts';
+import { ambiguous, type Histories, listOffered, observeHistories } from './lineage/chooseHistory.ts';
+import { type HistorySearch, searchHistory } from './lineage/searchHistory.ts';
 import type { OpenCut } from './openCut.ts';
 import { openCut } from './openCut.ts';
-import { type HistorySearch, searchHistory } from './searchHistory.ts';
 
 export interface ChosenPoint extends OpenCut {
   /** Backed-up entries of related clusters that the point lacks. */

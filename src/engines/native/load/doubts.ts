@@ -1,8 +1,11 @@
 import { grouped, sumBy } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import type { Restore } from '../../../core/lineage.ts';
+import type { Restore } from '../../../core/lineage/lineage.ts';
 import { formatTime } from '../../../core/moment.ts';
 import { listOf } from '../../../core/text.ts';
+import type { Origin } from '../../../repository/native/lineage/origins.ts';
+import { toRestore } from '../../../repository/native/lineage/origins.ts';
+import { findLastCutTime, readOrigins, sumEnds } from '../../../repository/native/lineage/restores.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import {
   compareRanks,
@@ -11,13 +14,10 @@ import {
   rankMoment,
 } from '../../../repository/native/moments/moment.ts';
 import { type ArchiveLocation, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import type { Origin } from '../../../repository/native/origins.ts';
-import { toRestore } from '../../../repository/native/origins.ts';
-import { findLastCutTime, readOrigins, sumEnds } from '../../../repository/native/succession.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { Reporter } from '../../../system/ports.ts';
-import { listLostLinks, listUntrustedSuccessors } from './hiddenSuccessors.ts';
+import { listLostLinks, listUntrustedSuccessors } from './lineage/hiddenReplacements.ts';
 import type { UnusableCuts } from './unusableCuts.ts';
 import { listUnlinked, listUntrusted, listUnusableCuts } from './unusableCuts.ts';
 

@@ -12,8 +12,13 @@ import { intervals } from '../../../core/text.ts';
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { dataPrefix, objectOfKey, SET_ASIDE } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import {
+  type Origin,
+  type OriginLog,
+  readOrigin,
+  toOriginLog,
+} from '../../../repository/native/lineage/origins.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
-import { type Origin, type OriginLog, readOrigin, toOriginLog } from '../../../repository/native/origins.ts';
 import { documentRefs, findLastSnapshot } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { toArray } from '../../../system/concurrency.ts';

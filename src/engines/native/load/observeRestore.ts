@@ -11,7 +11,7 @@ import type {
 } from '../../../core/restoreStatus.ts';
 import { hasStepsLeft, judgeRestore } from '../../../core/restoreStatus.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
-import { listRecords, readOrigin } from '../../../repository/native/origins.ts';
+import { listRecords, readOrigin } from '../../../repository/native/lineage/origins.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';

@@ -2,8 +2,8 @@ import { findSegment } from '../../../core/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { asFailure, type DrError, ignorePortError, isPortError, refusal } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import type { ClusterProgress } from '../../../core/lineage.ts';
-import { isReplacing } from '../../../core/lineage.ts';
+import type { ClusterProgress } from '../../../core/lineage/lineage.ts';
+import { isReplacing } from '../../../core/lineage/lineage.ts';
 import { formatTime } from '../../../core/moment.ts';
 import { selectSourceLoglets } from '../../../core/restoredLoglets.ts';
 import { isRestoredFrom } from '../../../core/restorePoint.ts';
@@ -12,25 +12,25 @@ import { restoreStateSchema } from '../../../core/restoreState.ts';
 import { judgeRestore, refuseIfRestoring } from '../../../core/restoreStatus.ts';
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
-import { recordNewStart } from '../../../repository/native/newStart.ts';
+import { recordNewStart } from '../../../repository/native/lineage/newStart.ts';
 import {
   listRecords,
   type Origin,
   readOrigin,
   toOriginLog,
   writeOrigin,
-} from '../../../repository/native/origins.ts';
+} from '../../../repository/native/lineage/origins.ts';
+import { type MeasuredBackups, measureBackups } from '../../../repository/native/lineage/restores.ts';
 import type { NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { withSavedListings } from '../../../repository/native/savedListings.ts';
-import { type MeasuredBackups, measureBackups } from '../../../repository/native/succession.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import type { Cluster } from '../cluster.ts';
 import { requireArchive } from '../cluster.ts';
 import { readAllRegisters } from '../observe/observePoint.ts';
-import type { ClassifiedOrigin } from './clusterHistories.ts';
-import { ClusterHistories } from './clusterHistories.ts';
 import { findExactCut } from './cuts.ts';
 import { dropLeftovers } from './leftovers.ts';
+import type { ClassifiedOrigin } from './lineage/clusterHistories.ts';
+import { ClusterHistories } from './lineage/clusterHistories.ts';
 import { openCut } from './openCut.ts';
 
 /**

@@ -1,5 +1,7 @@
 import type { ClusterId } from '../../../core/ids.ts';
 import { endOfPrefix, type KeyRange } from '../../../repository/keyRange.ts';
+import type { Origin } from '../../../repository/native/lineage/origins.ts';
+import { sumEnds } from '../../../repository/native/lineage/restores.ts';
 import {
   allBatchesPrefix,
   batchesPrefix,
@@ -13,8 +15,6 @@ import { findArchivedMoment, newestFirst } from '../../../repository/native/mome
 import type { ArchiveLocation, Period } from '../../../repository/native/moments/periods.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
 import { listUnmarkedPeriods } from '../../../repository/native/moments/unmarked.ts';
-import type { Origin } from '../../../repository/native/origins.ts';
-import { sumEnds } from '../../../repository/native/succession.ts';
 import { type PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
 import { listRetentionKeys, readRetention } from '../../../repository/retentionPolicy.ts';
 import { viewUntrusted } from '../../../repository/signed/untrusted.ts';

@@ -9,7 +9,7 @@ import { backedUpOf } from '../../../core/reconstruct/beyondEnd.ts';
 import { findRolledBackTail, tailAnswers } from '../../../core/tail.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
-import { isRestoredLoglet } from '../../../repository/native/resolve/relatives.ts';
+import { isRestoredLoglet } from '../../../repository/native/resolve/restoredLoglets.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan } from '../client/readSpan.ts';
 import type { Cluster, DataBackup } from '../cluster.ts';

@@ -2,7 +2,7 @@ import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
 import type { ServerAnswer } from '../../../core/evidence.ts';
 import type { ServerStatus } from '../../../core/logletState.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
-import { listFormerIds } from '../../../repository/native/origins.ts';
+import { listFormerIds } from '../../../repository/native/lineage/origins.ts';
 import type { Cluster } from '../cluster.ts';
 
 type Identity = Pick<Cluster, 'clusterId' | 'archive'> & Partial<Pick<Cluster, 'metaStore'>>;

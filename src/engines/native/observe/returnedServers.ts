@@ -6,7 +6,7 @@ import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
 import { listHoldings } from '../../../core/reconstruct/holdings.ts';
 import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
 import { askStatus, valuesIn } from '../../../log/askAll.ts';
-import { readOrigin } from '../../../repository/native/origins.ts';
+import { readOrigin } from '../../../repository/native/lineage/origins.ts';
 import type { Cluster } from '../cluster.ts';
 import { observe, type Registers } from './observe.ts';
 

@@ -22,7 +22,7 @@ import { describeArchive, toProblemReport } from '../archive/summary.ts';
 import type { RestateConnection } from '../connection.ts';
 import { requireBackups } from '../connection.ts';
 import type { BackedUpRestate } from '../context.ts';
-import { theOnlyCluster } from '../moments/lineage.ts';
+import { theOnlyCluster } from '../moments/lineage/findBranch.ts';
 import { withReachableClusters } from '../moments/unlisted.ts';
 import { configPrefix, loadRestateConfig } from './savedConfig.ts';
 

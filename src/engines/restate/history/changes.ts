@@ -12,7 +12,7 @@ import type { ClusterView } from '../archive/clusterWatch.ts';
 import { type RestateConnection, requireBackups } from '../connection.ts';
 import { readRegistrations } from '../format/registrations.ts';
 import type { PastNode } from '../load/pastNode.ts';
-import { findStretchesFrom, listStretches } from '../moments/currentBranch.ts';
+import { findStretchesFrom, listStretches } from '../moments/lineage/currentBranch.ts';
 import { readRegistersAt } from '../moments/source.ts';
 import { type LaterRecords, openNewestHistory, type RecordsRead, replayRecords } from './laterRecords.ts';
 import { connectToPast } from './pastMoment.ts';

@@ -15,7 +15,7 @@ import type { NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateConnection } from '../connection.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
-import { findClusterAt, findPoint } from '../moments/lineage.ts';
+import { findClusterAt, findPoint } from '../moments/lineage/findBranch.ts';
 import { openRestatePoints } from '../moments/points.ts';
 import { unknownMoment } from '../moments/relativeTime.ts';
 import { showsNoNode } from '../nodes/dataLayout.ts';

@@ -7,7 +7,7 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { toArray } from '../../../system/concurrency.ts';
 import { type RestateConnection, requireBackups } from '../connection.ts';
 import type { Restorable } from './cut.ts';
-import { listOwnLineage } from './lineage.ts';
+import { listOwnLineage } from './lineage/findBranch.ts';
 import { type Damage, describeDamage } from './source.ts';
 
 /**

@@ -11,7 +11,7 @@ import {
 } from '../../../core/moment.ts';
 import { parseDuration } from '../../../core/quantities.ts';
 import type { RestateConnection } from '../connection.ts';
-import { findPoint } from './lineage.ts';
+import { findPoint } from './lineage/findBranch.ts';
 import { openRestatePoints } from './points.ts';
 
 /**

@@ -16,7 +16,7 @@ import { decodeSet } from '../format/decode.ts';
 import { listWithoutJsonSchemas } from '../format/jsonSchemas.ts';
 import { type CutSearch, checkPoint, findRestorable, type Restorable, type Search } from './cut.ts';
 import { findLaterMoments } from './laterMoments.ts';
-import { findPoint, listOwnLineage } from './lineage.ts';
+import { findPoint, listOwnLineage } from './lineage/findBranch.ts';
 import { openRestatePoints } from './points.ts';
 import { unknownMoment } from './relativeTime.ts';
 import { countSnapshotBytes, type Damage, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';

@@ -11,11 +11,11 @@ import { objectOfKey } from '../data/format.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { Recent } from '../data/recent.ts';
 import { toLocation, toPrefix } from '../inheritance/record.ts';
+import { listRecords, readOrigin } from '../lineage/origins.ts';
 import type { ArchiveLocation } from '../location.ts';
-import { listRecords, readOrigin } from '../origins.ts';
 import { documentRefs, findLastSnapshot } from '../snapshots/read.ts';
-import { findInheritance, listInheritances, listSourceSpans } from './relatives.ts';
 import { Resolver } from './resolver.ts';
+import { findInheritance, listInheritances, listSourceSpans } from './restoredLoglets.ts';
 import type { Retained } from './retained.ts';
 import { NEVER, readRetained } from './retained.ts';
 

@@ -15,18 +15,23 @@ import { locateObject } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { Recent } from '../data/recent.ts';
 import { toPrefix } from '../inheritance/record.ts';
+import type { Origin } from '../lineage/origins.ts';
 import type { LogletRef } from '../location.ts';
 import type { LogletSpan } from '../moments/format.ts';
-import type { Origin } from '../origins.ts';
 import type { SnapshotRef } from '../snapshots/format.ts';
 import { Assembler } from './assembler.ts';
 import type { Piece } from './cover.ts';
 import { Cover } from './cover.ts';
 import { DataIndex } from './dataIndex.ts';
 import type { Need } from './needs.ts';
-import type { RestoredSpan } from './relatives.ts';
-import { findProofOfKind, isRestoredLoglet, listRecordedRestores, listRestoredSpans } from './relatives.ts';
 import type { Hole, Resolution } from './resolution.ts';
+import type { RestoredSpan } from './restoredLoglets.ts';
+import {
+  findProofOfKind,
+  isRestoredLoglet,
+  listRecordedRestores,
+  listRestoredSpans,
+} from './restoredLoglets.ts';
 export interface ResolverOptions {
   /** The id of the cut that the needs belong to. */
   readonly cutId?: string;

@@ -6,7 +6,7 @@ import {
   verifyBranch,
 } from '../../../../src/engines/restate/backup/branches.ts';
 import { requireBackups } from '../../../../src/engines/restate/connection.ts';
-import { findCompetitors } from '../../../../src/engines/restate/moments/successor.ts';
+import { findCompetitors } from '../../../../src/engines/restate/moments/lineage/replacement.ts';
 import { CutFinder } from '../../../../src/engines/restate/standby/cutFinder.ts';
 import { previewPromotion } from '../../../../src/engines/restate/standby/observe.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';

@@ -4,7 +4,7 @@ import { logId } from '../../../../src/core/ids.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { assertCurrent } from '../../../../src/engines/native/registers/currentRegister.ts';
 import { encodePlanFile } from '../../../../src/plans/file.ts';
-import { readOrigin } from '../../../../src/repository/native/origins.ts';
+import { readOrigin } from '../../../../src/repository/native/lineage/origins.ts';
 import { observePast } from '../../../../src/verbs/restore/native/past/observe.ts';
 import { planRestoreAs, restoreAsKind } from '../../../../src/verbs/restore/native/past/plan.ts';
 import { decodePlanFile } from '../../../../src/verbs/savedPlans.ts';

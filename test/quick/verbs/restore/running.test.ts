@@ -8,7 +8,7 @@ import { createNativePoint } from '../../../../src/engines/native/backup/createP
 import { clientPorts } from '../../../../src/engines/native/cluster.ts';
 import { listArchiveWindows } from '../../../../src/engines/native/load/cuts.ts';
 import { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
-import { listRecords } from '../../../../src/repository/native/origins.ts';
+import { listRecords } from '../../../../src/repository/native/lineage/origins.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { assess } from '../../../../src/verbs/assess/native.ts';

@@ -2,7 +2,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import { grouped } from '../../../compare.ts';
 import { listLoglets } from '../../../evidence.ts';
 import type { ClusterId, LogId, ServerId } from '../../../ids.ts';
-import type { Restore } from '../../../lineage.ts';
+import type { Restore } from '../../../lineage/lineage.ts';
 import type { LogletState } from '../../../logletState.ts';
 import { formatTime } from '../../../moment.ts';
 import { DAY_MS } from '../../../quantities.ts';

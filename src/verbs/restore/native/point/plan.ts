@@ -1,13 +1,13 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { listReplaced } from '../../../../core/history.ts';
 import { clusterId } from '../../../../core/ids.ts';
-import type { ClusterProgress } from '../../../../core/lineage.ts';
+import { listReplaced } from '../../../../core/lineage/history.ts';
+import type { ClusterProgress } from '../../../../core/lineage/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { exportLaterCommand } from '../../../../core/restoreState.ts';
 import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
-import { observeHistories } from '../../../../engines/native/load/chooseHistory.ts';
+import { observeHistories } from '../../../../engines/native/load/lineage/chooseHistory.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';

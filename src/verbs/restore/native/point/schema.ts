@@ -11,7 +11,7 @@ import {
 } from '../../../../core/codec/common.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { incompleteMomentSchema } from '../../../../core/incompleteMoment.ts';
-import { progressSchema } from '../../../../core/lineage.ts';
+import { progressSchema } from '../../../../core/lineage/lineage.ts';
 import { planHead, plannedResult } from '../../../../plans/plan.ts';
 import type { NativeCut } from '../../../../repository/native/resolve/needs.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';

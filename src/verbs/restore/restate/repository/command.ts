@@ -20,10 +20,10 @@ import { readSavedSettings } from '../../../../engines/restate/load/settings.ts'
 import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
 import { describeUnread } from '../../../../engines/restate/load/unread.ts';
 import { listUsedAddresses } from '../../../../engines/restate/load/usedAddresses.ts';
-import { listOwnLineage } from '../../../../engines/restate/moments/lineage.ts';
+import { listOwnLineage } from '../../../../engines/restate/moments/lineage/findBranch.ts';
+import { findCompetitors } from '../../../../engines/restate/moments/lineage/replacement.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
-import { findCompetitors } from '../../../../engines/restate/moments/successor.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../app.ts';
 import type { RepositoryJob } from '../../job.ts';

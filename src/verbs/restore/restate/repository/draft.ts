@@ -48,7 +48,7 @@ import {
 import { listOf } from '../../../../core/text.ts';
 import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
 import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
-import type { Competitor } from '../../../../engines/restate/moments/successor.ts';
+import type { Competitor } from '../../../../engines/restate/moments/lineage/replacement.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';

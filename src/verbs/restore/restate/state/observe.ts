@@ -23,8 +23,8 @@ import {
   matchSelection,
   readServiceState,
 } from '../../../../engines/restate/history/serviceState.ts';
-import { listStretches } from '../../../../engines/restate/moments/currentBranch.ts';
-import { findClusterAt } from '../../../../engines/restate/moments/lineage.ts';
+import { listStretches } from '../../../../engines/restate/moments/lineage/currentBranch.ts';
+import { findClusterAt } from '../../../../engines/restate/moments/lineage/findBranch.ts';
 import { resolveMomentFlag, resolveTimeFlag } from '../../../../engines/restate/moments/relativeTime.ts';
 import type { App } from '../../../app.ts';
 import { compareObjects } from '../../../objectComparison.ts';

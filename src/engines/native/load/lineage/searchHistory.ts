@@ -1,13 +1,13 @@
-import type { ClusterId } from '../../../core/ids.ts';
-import type { Selector } from '../../../core/moment.ts';
-import { findLastCutTime, listGrowth, sumEnds } from '../../../repository/native/succession.ts';
-import { pickPoint, type RestorePoints } from '../../../repository/restorePoints.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import type { ClusterId } from '../../../../core/ids.ts';
+import type { Selector } from '../../../../core/moment.ts';
+import { findLastCutTime, listGrowth, sumEnds } from '../../../../repository/native/lineage/restores.ts';
+import { pickPoint, type RestorePoints } from '../../../../repository/restorePoints.ts';
+import { TaskPool } from '../../../../system/concurrency.ts';
+import type { IncompleteCut, StoredCut } from '../cuts.ts';
+import { findExactCut, searchCuts, searchIncompleteCuts } from '../cuts.ts';
+import type { Search } from '../doubts.ts';
+import type { UnusableCuts } from '../unusableCuts.ts';
 import { ambiguous, type Histories } from './chooseHistory.ts';
-import type { IncompleteCut, StoredCut } from './cuts.ts';
-import { findExactCut, searchCuts, searchIncompleteCuts } from './cuts.ts';
-import type { Search } from './doubts.ts';
-import type { UnusableCuts } from './unusableCuts.ts';
 
 /** Finds a cut in the past of one cluster, which includes the clusters before its restore (protocol §10). */
 

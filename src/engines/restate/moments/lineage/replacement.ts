@@ -1,8 +1,12 @@
-import { type DrError, refusal } from '../../../core/errors.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import { describeCluster, findSuccession, type Succession } from '../../../repository/restate/succession.ts';
-import { type RestateConnection, requireBackups } from '../connection.ts';
-import { cachedNodes } from '../observe/identity.ts';
+import { type DrError, refusal } from '../../../../core/errors.ts';
+import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
+import {
+  describeCluster,
+  findSuccession,
+  type Succession,
+} from '../../../../repository/restate/succession.ts';
+import { type RestateConnection, requireBackups } from '../../connection.ts';
+import { cachedNodes } from '../../observe/identity.ts';
 
 /**
  * A configuration keeps naming a cluster after a restore or a promotion elsewhere has replaced it. Commands

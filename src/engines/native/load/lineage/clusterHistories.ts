@@ -1,22 +1,27 @@
-import { extractCluster } from '../../../config/edits.ts';
-import { parseConfigText } from '../../../config/parse.ts';
-import { largest } from '../../../core/compare.ts';
-import { ignoreDrError } from '../../../core/errors.ts';
-import type { ClusterId } from '../../../core/ids.ts';
-import type { ClusterProgress, Restore } from '../../../core/lineage.ts';
-import { ClusterLineage } from '../../../core/lineage.ts';
-import { listOf, momentText, plural } from '../../../core/text.ts';
-import { loadConfig } from '../../../repository/identity.ts';
-import { newestFirst } from '../../../repository/native/moments/moments.ts';
-import { listRecentPeriods, readBatch } from '../../../repository/native/moments/periods.ts';
-import { type Origin, toRestore } from '../../../repository/native/origins.ts';
-import { loggedIds } from '../../../repository/native/snapshots/read.ts';
-import type { MeasuredBackups } from '../../../repository/native/succession.ts';
-import { listGrowth, measureBackups, readOrigins, sumEnds } from '../../../repository/native/succession.ts';
-import type { Repository } from '../../../repository/repository.ts';
-import { RestorePoints } from '../../../repository/restorePoints.ts';
-import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { searchCuts } from './cuts.ts';
+import { extractCluster } from '../../../../config/edits.ts';
+import { parseConfigText } from '../../../../config/parse.ts';
+import { largest } from '../../../../core/compare.ts';
+import { ignoreDrError } from '../../../../core/errors.ts';
+import type { ClusterId } from '../../../../core/ids.ts';
+import type { ClusterProgress, Restore } from '../../../../core/lineage/lineage.ts';
+import { ClusterLineage } from '../../../../core/lineage/lineage.ts';
+import { listOf, momentText, plural } from '../../../../core/text.ts';
+import { loadConfig } from '../../../../repository/identity.ts';
+import { type Origin, toRestore } from '../../../../repository/native/lineage/origins.ts';
+import type { MeasuredBackups } from '../../../../repository/native/lineage/restores.ts';
+import {
+  listGrowth,
+  measureBackups,
+  readOrigins,
+  sumEnds,
+} from '../../../../repository/native/lineage/restores.ts';
+import { newestFirst } from '../../../../repository/native/moments/moments.ts';
+import { listRecentPeriods, readBatch } from '../../../../repository/native/moments/periods.ts';
+import { loggedIds } from '../../../../repository/native/snapshots/read.ts';
+import type { Repository } from '../../../../repository/repository.ts';
+import { RestorePoints } from '../../../../repository/restorePoints.ts';
+import { TaskPool, toArray } from '../../../../system/concurrency.ts';
+import { searchCuts } from '../cuts.ts';
 
 export type ClassifiedOrigin = Origin & Restore;
 

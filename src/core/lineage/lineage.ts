@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import type { Frozen } from './codec/common.ts';
-import { clusterIdSchema, positionSchema } from './codec/common.ts';
-import type { ClusterId } from './ids.ts';
-import { listOf } from './text.ts';
+import type { Frozen } from '../codec/common.ts';
+import { clusterIdSchema, positionSchema } from '../codec/common.ts';
+import type { ClusterId } from '../ids.ts';
+import { listOf } from '../text.ts';
 
 /** Which native clusters have replaced which, as their restores have recorded it (protocol §10). */
 

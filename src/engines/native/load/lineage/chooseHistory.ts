@@ -1,27 +1,27 @@
-import { DrError, ignoreDrError, ignorePortError } from '../../../core/errors.ts';
-import type { Destination, HistoryObservation, ObservedCluster } from '../../../core/history.ts';
+import { DrError, ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
+import type { ClusterId } from '../../../../core/ids.ts';
+import type { Destination, HistoryObservation, ObservedCluster } from '../../../../core/lineage/history.ts';
 import {
   chooseHistory,
   findConfigured,
   listNamesakes,
   listToMeasure,
   listWithBackups,
-} from '../../../core/history.ts';
-import type { ClusterId } from '../../../core/ids.ts';
-import { listOf } from '../../../core/text.ts';
-import { findFirstBackupTime } from '../../../repository/identity.ts';
-import { viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
-import { listArchivedClusters, newestFirst } from '../../../repository/native/moments/moments.ts';
-import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { isNewStart } from '../../../repository/native/newStart.ts';
-import { withSavedListings } from '../../../repository/native/savedListings.ts';
-import { findLastCutTime } from '../../../repository/native/succession.ts';
-import type { Repository } from '../../../repository/repository.ts';
-import { RestorePoints } from '../../../repository/restorePoints.ts';
-import { isFingerprint } from '../../../repository/retentionPolicy.ts';
+} from '../../../../core/lineage/history.ts';
+import { listOf } from '../../../../core/text.ts';
+import { findFirstBackupTime } from '../../../../repository/identity.ts';
+import { isNewStart } from '../../../../repository/native/lineage/newStart.ts';
+import { findLastCutTime } from '../../../../repository/native/lineage/restores.ts';
+import { viewIncomplete } from '../../../../repository/native/moments/incomplete.ts';
+import { listArchivedClusters, newestFirst } from '../../../../repository/native/moments/moments.ts';
+import { listPeriods, listRecentPeriods } from '../../../../repository/native/moments/periods.ts';
+import { withSavedListings } from '../../../../repository/native/savedListings.ts';
+import type { Repository } from '../../../../repository/repository.ts';
+import { RestorePoints } from '../../../../repository/restorePoints.ts';
+import { isFingerprint } from '../../../../repository/retentionPolicy.ts';
 import { ClusterHistories, type DescribedCluster } from './clusterHistories.ts';
 
-/** Makes the observation from which `core/history.ts` chooses, and asks the operator if it leaves a choice. */
+/** Makes the observation from which `core/lineage/history.ts` chooses, and asks the operator if it leaves a choice. */
 
 export interface Histories extends HistoryObservation {
   /** Its `points` miss later changes of the repository, so they serve only this choice. */

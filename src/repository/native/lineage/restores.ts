@@ -1,17 +1,17 @@
-import type { Span } from '../../core/archive.ts';
-import { grouped, largest } from '../../core/compare.ts';
-import { ignoreDrError, ignorePortError } from '../../core/errors.ts';
-import type { ClusterId, LogId, Position } from '../../core/ids.ts';
-import type { ClusterProgress } from '../../core/lineage.ts';
-import { isReplacing } from '../../core/lineage.ts';
-import { TaskPool } from '../../system/concurrency.ts';
-import { clustersIn } from '../identity.ts';
-import type { Repository } from '../repository.ts';
-import { RestorePoints } from '../restorePoints.ts';
-import { unlessSigned } from '../signed/keyless.ts';
-import { LogArchive } from './data/logArchive.ts';
-import type { ArchiveLocation, Period } from './moments/periods.ts';
-import { listRecentPeriods } from './moments/periods.ts';
+import type { Span } from '../../../core/archive.ts';
+import { grouped, largest } from '../../../core/compare.ts';
+import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
+import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
+import type { ClusterProgress } from '../../../core/lineage/lineage.ts';
+import { isReplacing } from '../../../core/lineage/lineage.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
+import { clustersIn } from '../../identity.ts';
+import type { Repository } from '../../repository.ts';
+import { RestorePoints } from '../../restorePoints.ts';
+import { unlessSigned } from '../../signed/keyless.ts';
+import { LogArchive } from '../data/logArchive.ts';
+import type { ArchiveLocation, Period } from '../moments/periods.ts';
+import { listRecentPeriods } from '../moments/periods.ts';
 import { listRecords, type Origin, readOrigin } from './origins.ts';
 
 /** Reads the restores of native clusters, and measures their backups (protocol §10). */

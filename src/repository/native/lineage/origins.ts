@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { canonicalJson } from '../../core/canonical.ts';
+import { canonicalJson } from '../../../core/canonical.ts';
 import {
   clusterIdSchema,
   digestSchema,
@@ -10,20 +10,20 @@ import {
   pointIdSchema,
   positionSchema,
   versionSchema,
-} from '../../core/codec/common.ts';
-import { omitUndefined } from '../../core/compare.ts';
-import { ignorePortError } from '../../core/errors.ts';
-import { type ClusterId, clusterId as toClusterId } from '../../core/ids.ts';
-import { progressSchema, type Restore } from '../../core/lineage.ts';
-import { isRestoredFrom } from '../../core/restorePoint.ts';
-import { listOf } from '../../core/text.ts';
-import { createObject } from '../documents.ts';
-import { listed, type Repository, readUnlessNewer } from '../repository.ts';
-import { RestorePoints } from '../restorePoints.ts';
-import { unlessSigned } from '../signed/keyless.ts';
-import type { LogOfCut } from './resolve/needs.ts';
-import { decodeSigned, documentKey, encodeDocument, padded, withDigest } from './snapshots/format.ts';
-import { examine, refsByLog } from './snapshots/read.ts';
+} from '../../../core/codec/common.ts';
+import { omitUndefined } from '../../../core/compare.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { type ClusterId, clusterId as toClusterId } from '../../../core/ids.ts';
+import { progressSchema, type Restore } from '../../../core/lineage/lineage.ts';
+import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import { listOf } from '../../../core/text.ts';
+import { createObject } from '../../documents.ts';
+import { listed, type Repository, readUnlessNewer } from '../../repository.ts';
+import { RestorePoints } from '../../restorePoints.ts';
+import { unlessSigned } from '../../signed/keyless.ts';
+import type { LogOfCut } from '../resolve/needs.ts';
+import { decodeSigned, documentKey, encodeDocument, padded, withDigest } from '../snapshots/format.ts';
+import { examine, refsByLog } from '../snapshots/read.ts';
 
 const originLogSchema = z.strictObject({
   logId: logIdSchema,

@@ -1,7 +1,7 @@
-import { isNewCluster, listLostNamesakes } from '../../../core/history.ts';
-import { clustersIn, findFirstBackupTime } from '../../../repository/identity.ts';
-import { unlessSigned } from '../../../repository/signed/keyless.ts';
-import type { Cluster } from '../cluster.ts';
+import { isNewCluster, listLostNamesakes } from '../../../../core/lineage/history.ts';
+import { clustersIn, findFirstBackupTime } from '../../../../repository/identity.ts';
+import { unlessSigned } from '../../../../repository/signed/keyless.ts';
+import type { Cluster } from '../../cluster.ts';
 import { observeHistories } from './chooseHistory.ts';
 import type { DescribedCluster } from './clusterHistories.ts';
 

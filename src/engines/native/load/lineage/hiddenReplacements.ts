@@ -1,19 +1,19 @@
-import { grouped } from '../../../core/compare.ts';
-import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
-import type { ClusterId, LogId } from '../../../core/ids.ts';
-import type { Restore } from '../../../core/lineage.ts';
-import { ClusterLineage } from '../../../core/lineage.ts';
-import { mayBeRestored, restoredPrefix } from '../../../core/restorePoint.ts';
-import { endOfPrefix } from '../../../repository/keyRange.ts';
-import { dataPrefix, logletOfKey } from '../../../repository/native/data/format.ts';
-import type { ArchiveLocation } from '../../../repository/native/location.ts';
-import { listRecords, readRecord, toRestore } from '../../../repository/native/origins.ts';
-import type { Repository } from '../../../repository/repository.ts';
-import { unlessSigned } from '../../../repository/signed/keyless.ts';
-import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
-import { toArray } from '../../../system/concurrency.ts';
-import type { UnusableCuts } from './unusableCuts.ts';
-import { listUnlinked } from './unusableCuts.ts';
+import { grouped } from '../../../../core/compare.ts';
+import { ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
+import type { ClusterId, LogId } from '../../../../core/ids.ts';
+import type { Restore } from '../../../../core/lineage/lineage.ts';
+import { ClusterLineage } from '../../../../core/lineage/lineage.ts';
+import { mayBeRestored, restoredPrefix } from '../../../../core/restorePoint.ts';
+import { endOfPrefix } from '../../../../repository/keyRange.ts';
+import { dataPrefix, logletOfKey } from '../../../../repository/native/data/format.ts';
+import { listRecords, readRecord, toRestore } from '../../../../repository/native/lineage/origins.ts';
+import type { ArchiveLocation } from '../../../../repository/native/location.ts';
+import type { Repository } from '../../../../repository/repository.ts';
+import { unlessSigned } from '../../../../repository/signed/keyless.ts';
+import { viewUntrusted } from '../../../../repository/signed/untrusted.ts';
+import { toArray } from '../../../../system/concurrency.ts';
+import type { UnusableCuts } from '../unusableCuts.ts';
+import { listUnlinked } from '../unusableCuts.ts';
 
 /** Finds the clusters that may have replaced the chosen one, although no trusted and readable record says so. */
 

@@ -1,5 +1,5 @@
-import { type Origin, readOrigin } from '../../../repository/restate/bases/origins.ts';
-import type { RestateConnection } from '../connection.ts';
+import { type Origin, readOrigin } from '../../../../repository/restate/bases/origins.ts';
+import type { RestateConnection } from '../../connection.ts';
 
 /** The part of a cluster's past that one fingerprint recorded. A restore has discarded its later records. */
 export interface Stretch {

@@ -12,9 +12,9 @@ import { listed } from '../../repository.ts';
 import { unlessSigned } from '../../signed/keyless.ts';
 import { dataPrefix, logletOfKey } from '../data/format.ts';
 import { isRecordKey, readInheritance, toLocation } from '../inheritance/record.ts';
+import type { Origin } from '../lineage/origins.ts';
+import { listRecords, readOrigin } from '../lineage/origins.ts';
 import type { ArchiveLocation, LogletRef } from '../location.ts';
-import type { Origin } from '../origins.ts';
-import { listRecords, readOrigin } from '../origins.ts';
 import type { SnapshotRef } from '../snapshots/format.ts';
 import { documentRefs, newestFirst } from '../snapshots/read.ts';
 /** Entries that a restored cluster holds as its own first loglet. */

@@ -1,12 +1,12 @@
-import { refusal } from '../../../core/errors.ts';
-import { Bases } from '../../../repository/restate/bases/bases.ts';
-import { type Ancestor, listLineage } from '../../../repository/restate/bases/origins.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
-import type { RestatePoint } from '../../../repository/restorePoint.ts';
-import { pickPoint } from '../../../repository/restorePoints.ts';
-import type { RestateConnection } from '../connection.ts';
-import { requireBackups } from '../connection.ts';
-import { openRestatePoints } from './points.ts';
+import { refusal } from '../../../../core/errors.ts';
+import { Bases } from '../../../../repository/restate/bases/bases.ts';
+import { type Ancestor, listLineage } from '../../../../repository/restate/bases/origins.ts';
+import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
+import type { RestatePoint } from '../../../../repository/restorePoint.ts';
+import { pickPoint } from '../../../../repository/restorePoints.ts';
+import type { RestateConnection } from '../../connection.ts';
+import { requireBackups } from '../../connection.ts';
+import { openRestatePoints } from '../points.ts';
 
 /** Finds the branch: the cluster, among those that restores have replaced, that has a moment. */
 

@@ -12,7 +12,7 @@ import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { createObject } from '../../../../src/repository/documents.ts';
 import { allDataPrefix, objectOfKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
-import { listRecords } from '../../../../src/repository/native/origins.ts';
+import { listRecords } from '../../../../src/repository/native/lineage/origins.ts';
 import { encodeDocument, withDigest } from '../../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';

@@ -1,7 +1,7 @@
-import type { ClusterId } from './ids.ts';
+import type { ClusterId } from '../ids.ts';
+import { DAY_MS } from '../quantities.ts';
+import { listOf } from '../text.ts';
 import type { ClusterLineage, ClusterProgress } from './lineage.ts';
-import { DAY_MS } from './quantities.ts';
-import { listOf } from './text.ts';
 
 /** Decides which cluster's history a restore continues, and which clusters it replaces (protocol §10). */
 

@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import { clusterIdSchema, digestSchema } from '../../core/codec/common.ts';
-import type { ClusterId } from '../../core/ids.ts';
-import { readUnlessNewer } from '../repository.ts';
-import type { ArchiveLocation } from './moments/periods.ts';
-import { decodeSigned, encodeDocument, withDigest } from './snapshots/format.ts';
+import { clusterIdSchema, digestSchema } from '../../../core/codec/common.ts';
+import type { ClusterId } from '../../../core/ids.ts';
+import { readUnlessNewer } from '../../repository.ts';
+import type { ArchiveLocation } from '../moments/periods.ts';
+import { decodeSigned, encodeDocument, withDigest } from '../snapshots/format.ts';
 
 /** The operator's statement that a cluster was meant to start without the entries of an earlier one with its name. */
 const newStartSchema = z.strictObject({
