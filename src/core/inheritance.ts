@@ -22,6 +22,7 @@ export const INHERITED_DIGITS = 16;
 export const inheritanceSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('inheritance'),
+  /** The restored loglet. */
   heir: z.strictObject({ clusterId: clusterIdSchema, logId: logIdSchema, logletId: logletIdSchema }),
   source: clusterIdSchema,
   loglets: z.array(
@@ -33,13 +34,13 @@ export type InheritanceRecord = Frozen<z.infer<typeof inheritanceSchema>>;
 
 /** The data objects of another cluster that count as the backup of a restored loglet (protocol §10). */
 export class Inheritance {
-  readonly heir: LogletLocation;
+  readonly restored: LogletLocation;
   readonly source: ClusterId;
   readonly loglets: InheritanceRecord['loglets'];
   readonly #holders = new Map<string, LogletId>();
 
   constructor({ heir, source, loglets }: InheritanceRecord) {
-    this.heir = heir;
+    this.restored = heir;
     this.source = source;
     this.loglets = loglets;
     for (const { logletId, objects } of loglets)
@@ -49,6 +50,6 @@ export class Inheritance {
   /** Returns the loglet from which an object is inherited. That loglet may have inherited it too. */
   findHolder({ sha256 }: DataObject): LogletLocation | undefined {
     const logletId = this.#holders.get(sha256.slice(0, INHERITED_DIGITS));
-    return logletId && { clusterId: this.source, logId: this.heir.logId, logletId };
+    return logletId && { clusterId: this.source, logId: this.restored.logId, logletId };
   }
 }

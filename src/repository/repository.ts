@@ -144,7 +144,7 @@ export interface Signatures {
 export interface Inheritances {
   /** The repository without the inherited objects. */
   readonly stored: Repository;
-  find(heir: LogletLocation): Promise<Inheritance | undefined>;
+  find(restored: LogletLocation): Promise<Inheritance | undefined>;
 }
 
 /**

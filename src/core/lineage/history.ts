@@ -30,7 +30,7 @@ export interface HistoryObservation {
   readonly destination: Partial<Destination>;
   readonly lineage: ClusterLineage;
   readonly clusters: ReadonlyMap<ClusterId, ObservedCluster>;
-  /** Present if the configured cluster has a namesake, and was neither restored nor declared a new start. */
+  /** Present if the configured cluster shares its name with another one, and was neither restored nor declared a new start. */
   readonly unlinked?: { readonly clusterId: ClusterId; readonly firstBackupAt: number | undefined };
 }
 
@@ -38,7 +38,9 @@ export interface HistoryObservation {
 export function chooseHistory(observed: HistoryObservation): ClusterId[] {
   const recorded = chooseByRecords(observed);
   const configured = listOwn(observed).find((id) => id === observed.unlinked?.clusterId);
-  const lost = configured ? listLostNamesakes(observed, observed.clusters.get(configured)?.lastAt ?? 0) : [];
+  const lost = configured
+    ? listLostWithSameName(observed, observed.clusters.get(configured)?.lastAt ?? 0)
+    : [];
   return [...new Set([...recorded, ...lost])];
 }
 
@@ -52,7 +54,7 @@ function chooseByRecords(observed: HistoryObservation): ClusterId[] {
     const originals = all.filter((id) => !lineage.isCopy(id));
     const named = destination.asCopy ? [] : all.filter(isNamed);
     // A replacement may have another name.
-    const namedOriginals = filterRestorable(observed, lineage.withSuccessors(originals.filter(isNamed)));
+    const namedOriginals = filterRestorable(observed, lineage.withReplacements(originals.filter(isNamed)));
     return [namedOriginals, named, originals].find(({ length }) => length > 0) ?? all;
   }
   const originals = filterRestorable(observed, lineage.listOriginals(configured));
@@ -79,29 +81,29 @@ export function findConfigured({
   return undefined;
 }
 
-/** Lists the contenders among the configured cluster and its successors. */
+/** Lists the candidates among the configured cluster and its replacements. */
 function listOwn(observed: HistoryObservation): ClusterId[] {
-  return filterRestorable(observed, observed.lineage.withSuccessors(listOf(findConfigured(observed))));
+  return filterRestorable(observed, observed.lineage.withReplacements(listOf(findConfigured(observed))));
 }
 
-/** Lists the clusters that have a cut, and their successors. */
+/** Lists the clusters that have a cut, and their replacements. */
 export function listWithBackups({ lineage, clusters }: HistoryObservation): ClusterId[] {
-  return lineage.withSuccessors([...clusters.keys()].filter((id) => clusters.get(id)?.hasCuts));
+  return lineage.withReplacements([...clusters.keys()].filter((id) => clusters.get(id)?.hasCuts));
 }
 
-/** Selects the contenders that have a cut, or stand for the one from which they were restored. */
+/** Selects the candidates that have a cut, or stand for the one from which they were restored. */
 function filterRestorable({ lineage, clusters }: HistoryObservation, ids: readonly ClusterId[]): ClusterId[] {
-  const contenders = lineage.filterContenders(ids, clusters);
-  return contenders.filter((id) => clusters.get(id)?.hasCuts || lineage.findRestore(id));
+  const candidates = lineage.filterCandidates(ids, clusters);
+  return candidates.filter((id) => clusters.get(id)?.hasCuts || lineage.findRestore(id));
 }
 
-/** Lists the contenders that have the destination's name, and are not copies. */
-export function listNamesakes(observed: HistoryObservation): ClusterId[] {
+/** Lists the candidates that have the destination's name, and are not copies. */
+export function listWithSameName(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
   const named = listWithBackups(observed).filter(
     (id) => destination.name && clusters.get(id)?.name === destination.name,
   );
-  return lineage.filterContenders(named, clusters).filter((id) => !lineage.isCopy(id));
+  return lineage.filterCandidates(named, clusters).filter((id) => !lineage.isCopy(id));
 }
 
 /** An operator who has used a new cluster for a week knows that the earlier entries are missing. */
@@ -111,13 +113,14 @@ export function isNewCluster(firstBackupAt: number | undefined, now: number): bo
 
 /**
  * After a total loss, automation may set up a cluster with the same name and a new id, which no restore links to the
- * lost one. If the configured cluster is new at `now`, this lists the namesakes whose backups ended before its own began.
+ * lost one. If the configured cluster is new at `now`, this lists the clusters with its name
+ * whose backups ended before its own began.
  */
-export function listLostNamesakes(observed: HistoryObservation, now: number): ClusterId[] {
+export function listLostWithSameName(observed: HistoryObservation, now: number): ClusterId[] {
   const { lineage, clusters, unlinked } = observed;
   if (unlinked === undefined || !isNewCluster(unlinked.firstBackupAt, now)) return [];
-  const own = lineage.withSuccessors([unlinked.clusterId]);
-  return listNamesakes(observed).filter((id) => {
+  const own = lineage.withReplacements([unlinked.clusterId]);
+  return listWithSameName(observed).filter((id) => {
     // A restored cluster may have been lost before its first moment.
     const activeUntil = Math.max(clusters.get(id)?.lastAt ?? 0, lineage.findRestore(id)?.restoredAt ?? 0);
     return !own.includes(id) && activeUntil <= (unlinked.firstBackupAt ?? now);
@@ -127,24 +130,27 @@ export function listLostNamesakes(observed: HistoryObservation, now: number): Cl
 /**
  * Lists the clusters that a restore of `history` replaces. It replaces those that the configuration stands for,
  * and those that have its name. Only the clusters that the operator could choose from are included, so that a
- * restore never settles a competition that the operator has not seen.
+ * restore never decides against a candidate that the operator has not seen.
  */
 export function listReplaced(observed: HistoryObservation, history: ClusterId): ClusterId[] {
   const { lineage, clusters, destination } = observed;
   if (destination.asCopy) return [];
   const own = listOwn(observed);
-  const related = lineage.listFamily(history);
+  const related = lineage.listConnected(history);
   const isOwn = own.some((id) => related.includes(id));
-  const isNamesake = clusters.get(history)?.name === destination.name;
+  const hasSameName = clusters.get(history)?.name === destination.name;
   const offered = chooseHistory(observed).filter((id) => related.includes(id));
-  const rivals = lineage.filterContenders([...lineage.listSuccessors(history), ...offered], clusters);
-  const replaced = new Set(isOwn || isNamesake ? [history, ...rivals, ...own] : own);
+  const passedOver = lineage.filterCandidates(
+    [...lineage.listAllReplacements(history), ...offered],
+    clusters,
+  );
+  const replaced = new Set(isOwn || hasSameName ? [history, ...passedOver, ...own] : own);
   return [...replaced].filter((id) => destination.isLost || id !== destination.clusterId);
 }
 
 /**
  * Lists the clusters whose entries must be counted exactly, which costs a listing of their data. The count matters
- * only for a replaced cluster that the choice may consider, because new entries make it a contender again.
+ * only for a replaced cluster that the choice may consider, because new entries make it a candidate again.
  */
 export function listToMeasure(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
@@ -152,9 +158,9 @@ export function listToMeasure(observed: HistoryObservation): ClusterId[] {
   const isConsidered = (id: ClusterId): boolean => {
     if (configured === undefined || id === configured) return true;
     if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
-    if (lineage.listFamily(configured).includes(id)) return false;
+    if (lineage.listConnected(configured).includes(id)) return false;
     return clusters.get(id)?.name === destination.name || lineage.listOriginals(configured).includes(id);
   };
-  const considered = lineage.withSuccessors([...clusters.keys()].filter(isConsidered));
-  return considered.filter((id) => lineage.listReplacements(id).length > 0);
+  const considered = lineage.withReplacements([...clusters.keys()].filter(isConsidered));
+  return considered.filter((id) => lineage.listDirectReplacements(id).length > 0);
 }

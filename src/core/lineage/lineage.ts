@@ -51,7 +51,7 @@ export class ClusterLineage<R extends Restore = Restore> {
    * Lists the clusters in which the past of a restored cluster is searched: the one whose history it continues, and
    * its source if that is not among the earlier clusters of the first, as after a failback from another site.
    */
-  listLines(clusterId: ClusterId): ClusterId[] {
+  listPastClusters(clusterId: ClusterId): ClusterId[] {
     const listEarlier = (id: ClusterId): ClusterId[] => {
       const restore = this.findRestore(id);
       return listOf(restore?.replaces[0]?.clusterId, restore?.source);
@@ -62,47 +62,47 @@ export class ClusterLineage<R extends Restore = Restore> {
   }
 
   /**
-   * Lists the clusters outside of the lines that may have been in use before a restore: the others that it replaces,
+   * Lists the clusters outside of `listPastClusters` that may have been in use before a restore: the others that it replaces,
    * and those that had replaced its source by then. The record of a copy does not say which of them it was made from.
    */
-  listRivals(clusterId: ClusterId): ClusterId[] {
+  listPassedOver(clusterId: ClusterId): ClusterId[] {
     const restore = this.findRestore(clusterId);
     if (restore === undefined) return [];
-    const predecessors = this.listPredecessors(clusterId);
-    const heirs = this.listSuccessors(restore.source).filter((id) => {
-      const heir = this.findRestore(id);
-      return heir?.isFinished && heir.restoredAt < restore.restoredAt && !predecessors.includes(id);
+    const replaced = this.listAllReplaced(clusterId);
+    const earlier = this.listAllReplacements(restore.source).filter((id) => {
+      const other = this.findRestore(id);
+      return other?.isFinished && other.restoredAt < restore.restoredAt && !replaced.includes(id);
     });
-    return [...restore.replaces.slice(1).map((one) => one.clusterId), ...heirs];
+    return [...restore.replaces.slice(1).map((one) => one.clusterId), ...earlier];
   }
 
   /** Lists the finished restores that have replaced this cluster directly. */
-  listReplacements(clusterId: ClusterId): R[] {
+  listDirectReplacements(clusterId: ClusterId): R[] {
     return this.#listIntended(clusterId).filter(({ isFinished }) => isFinished);
   }
 
   /** Lists the clusters that replace this one, directly or in turn, including unfinished ones. */
-  listSuccessors(clusterId: ClusterId): ClusterId[] {
+  listAllReplacements(clusterId: ClusterId): ClusterId[] {
     return listReachable(clusterId, (id) => this.#listChildren(id)).slice(1);
   }
 
-  withSuccessors(clusters: readonly ClusterId[]): ClusterId[] {
-    return [...new Set(clusters.flatMap((id) => [id, ...this.listSuccessors(id)]))];
+  withReplacements(clusters: readonly ClusterId[]): ClusterId[] {
+    return [...new Set(clusters.flatMap((id) => [id, ...this.listAllReplacements(id)]))];
   }
 
   /** Lists the clusters that this one replaces, directly or in turn. */
-  listPredecessors(clusterId: ClusterId): ClusterId[] {
+  listAllReplaced(clusterId: ClusterId): ClusterId[] {
     return listReachable(clusterId, (id) => this.#listParents(id)).slice(1);
   }
 
-  /** Lists the clusters that are connected with this one by replacements, and the cluster itself. */
-  listFamily(clusterId: ClusterId): ClusterId[] {
+  /** Lists the lineage of a cluster: itself, and the clusters that replacements connect with it. */
+  listConnected(clusterId: ClusterId): ClusterId[] {
     return listReachable(clusterId, (id) => [...this.#listParents(id), ...this.#listChildren(id)]);
   }
 
   /** A cluster that replaces a copy is a copy too. */
   isCopy(clusterId: ClusterId): boolean {
-    return this.listFamily(clusterId).every((id) => this.#restores.has(id));
+    return this.listConnected(clusterId).every((id) => this.#restores.has(id));
   }
 
   /** Finds the cluster from which a copy was made, going back through copies of copies. */
@@ -114,39 +114,39 @@ export class ClusterLineage<R extends Restore = Restore> {
     return listReachable(clusterId, listEarlier).find((id) => !this.isCopy(id));
   }
 
-  /** Lists the family of the cluster from which a copy was made. Empty unless the cluster is a copy. */
+  /** Lists the lineage of the cluster from which a copy was made. Empty unless the cluster is a copy. */
   listOriginals(clusterId: ClusterId): ClusterId[] {
     const original = this.isCopy(clusterId) ? this.findOriginal(clusterId) : undefined;
-    return original === undefined ? [] : this.listFamily(original);
+    return original === undefined ? [] : this.listConnected(original);
   }
 
-  filterContenders(
+  filterCandidates(
     clusters: readonly ClusterId[],
     progress: ReadonlyMap<ClusterId, ClusterProgress>,
   ): ClusterId[] {
-    return [...new Set(clusters)].filter((id) => this.#isContender(id, progress));
+    return [...new Set(clusters)].filter((id) => this.#isCandidate(id, progress));
   }
 
   /**
    * Whether a cluster's backups may be the current history. That is so until a restore replaces it, and again if
    * the cluster continues afterwards: either it is the old cluster of a move, or the restore was a rehearsal.
-   * `progress` must cover the cluster and its successors.
+   * `progress` must cover the cluster and its replacements.
    */
-  #isContender(clusterId: ClusterId, progress: ReadonlyMap<ClusterId, ClusterProgress>): boolean {
+  #isCandidate(clusterId: ClusterId, progress: ReadonlyMap<ClusterId, ClusterProgress>): boolean {
     const { lastAt = 0, entries = 0n } = progress.get(clusterId) ?? {};
     // Only a follower of 0.6.0 records moments of a cluster whose restore is unfinished.
     if (this.findRestore(clusterId)?.isFinished === false && lastAt === 0) return false;
-    const successorsLastActive = Math.max(
-      ...this.listSuccessors(clusterId).map((id) =>
+    const replacementsLastActive = Math.max(
+      ...this.listAllReplacements(clusterId).map((id) =>
         Math.max(progress.get(id)?.lastAt ?? 0, this.findRestore(id)?.restoredAt ?? 0),
       ),
     );
     const hasContinued = (then: ClusterProgress): boolean => {
       if (then.entries === undefined) return lastAt > then.lastAt;
-      const hasOutlived = lastAt > then.lastAt && lastAt > successorsLastActive;
+      const hasOutlived = lastAt > then.lastAt && lastAt > replacementsLastActive;
       return entries > then.entries || hasOutlived;
     };
-    return this.listReplacements(clusterId)
+    return this.listDirectReplacements(clusterId)
       .flatMap(({ replaces }) => replaces.filter((one) => one.clusterId === clusterId))
       .every(hasContinued);
   }

@@ -29,7 +29,7 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { sumEnds } from '../../repository/native/lineage/restores.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import type { Cluster } from '../native/cluster.ts';
-import { describeLostNamesakes } from '../native/load/lineage/sameName.ts';
+import { describeLostWithSameName } from '../native/load/lineage/sameName.ts';
 import { observeOrigin, observeRecord, summarizeLogs } from '../native/load/observeRestore.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { observeReturnedServers } from '../native/observe/returnedServers.ts';
@@ -81,14 +81,14 @@ export async function assessNative(
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
   const archived = await observeArchive(cluster, point.restorePoint, { isRoutine });
   const isInUse = !running && state.observation.registers.length > 0;
-  const [data, tested, restore = [], replaced = [], namesakes = []] = await Promise.all([
+  const [data, tested, restore = [], replaced = [], sameNamed = []] = await Promise.all([
     assessData(cluster, state, archived?.batched ?? []),
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
     ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
     isInUse && !isRoutine && stored === undefined
-      ? ignorePortError(() => describeLostNamesakes(cluster))
+      ? ignorePortError(() => describeLostWithSameName(cluster))
       : [],
   ]);
   const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
@@ -99,7 +99,7 @@ export async function assessNative(
     ...restore.filter(({ code }) => code !== 'RESTORE_AVAILABLE' || !isBegun),
     ...withReturnedServers(state, dropLogFindings(found, restore), returned),
     ...reportUnexported(stored, takenAt),
-    ...reportRecreation(namesakes),
+    ...reportRecreation(sameNamed),
     ...findUnrestorable({ ...point, ...tested }),
   ];
   findings.push(...(reads?.report(findings) ?? []));

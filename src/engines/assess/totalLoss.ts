@@ -4,7 +4,7 @@ import {
   findLossWithNewLogs,
   listUnheardIfLost,
   reportLossWithNewLogs,
-  reportLostNamesakes,
+  reportLostWithSameName,
   reportPredecessor,
   reportTotalLoss,
 } from '../../core/findings/native/checks/clusterLost.ts';
@@ -24,7 +24,7 @@ import { previewLatest } from '../native/load/choosePoint.ts';
 import type { StoredCut } from '../native/load/cuts.ts';
 import { findExactCut, findNewestCut } from '../native/load/cuts.ts';
 import { AmbiguousHistory } from '../native/load/lineage/chooseHistory.ts';
-import { describeLostNamesakes } from '../native/load/lineage/sameName.ts';
+import { describeLostWithSameName } from '../native/load/lineage/sameName.ts';
 import { newestPoint } from './backups.ts';
 
 /** Advises the restore of a cluster whose MetaStore and servers are empty. Throws `PortError`. */
@@ -68,7 +68,8 @@ export async function assessRestore(cluster: Cluster, state: ClusterState): Prom
     });
   }
   // The newest cut may be damaged or belong to a copy, and neither shows that no cluster was lost.
-  if (latest?.cut.cluster.name !== name) return reportLostNamesakes(await describeLostNamesakes(cluster));
+  if (latest?.cut.cluster.name !== name)
+    return reportLostWithSameName(await describeLostWithSameName(cluster));
   const { cut, objection } = latest;
   return [reportPredecessor({ newest: describeCut(cut), wanted: cut.moment ? 'latest' : cut.id, objection })];
 }

@@ -25,7 +25,7 @@ export interface StoredCluster {
   /** The configuration that was saved last, reduced to this cluster. */
   readonly saved?: SavedConfig;
   /** Native only: the last of the clusters that have replaced this one, and that have a saved configuration. */
-  readonly successor?: string;
+  readonly replacement?: string;
   /** Only if the repository has several clusters: its origin and its last moment. */
   readonly description?: string;
   /** Restate only: the nodes in the newest backup. */
@@ -60,12 +60,12 @@ export async function listClusters(
     });
   };
   const listNative = async () =>
-    await followSuccession(repository, await Promise.all(native), { id: wanted, name: wantedName });
+    await followReplacements(repository, await Promise.all(native), { id: wanted, name: wantedName });
   return (await Promise.all([listNative(), listRestate()])).flat();
 }
 
 /** A restored cluster takes the place of those that it replaces, once a backup has saved its configuration. */
-async function followSuccession(
+async function followReplacements(
   repository: Repository,
   clusters: readonly StoredCluster[],
   wanted: Readonly<Record<'id' | 'name', string | undefined>>,
@@ -76,9 +76,9 @@ async function followSuccession(
   const { lineage, reader } = observed;
   const isConfigured = (id: ClusterId): boolean => byId.get(id)?.saved !== undefined;
   const findConfigured = (id: ClusterId): ClusterId =>
-    [id, ...lineage.listPredecessors(id)].find(isConfigured) ?? id;
-  const contenders = lineage.filterContenders(lineage.withSuccessors([...byId.keys()]), observed.clusters);
-  const current = [...new Set(contenders.map(findConfigured))];
+    [id, ...lineage.listAllReplaced(id)].find(isConfigured) ?? id;
+  const candidates = lineage.filterCandidates(lineage.withReplacements([...byId.keys()]), observed.clusters);
+  const current = [...new Set(candidates.map(findConfigured))];
   const originals = current.filter((id) => !lineage.isCopy(id));
   const isNamed = (id: ClusterId): boolean => wanted.name !== undefined && byId.get(id)?.name === wanted.name;
   const copies = current.filter((id) => !originals.includes(id) && isConfigured(id));
@@ -89,11 +89,11 @@ async function followSuccession(
 
   const shown = [...byId].filter(([id]) => id === wanted.id || offered.includes(id));
   return await TaskPool.each(shown, 1, async ([id, cluster]) => {
-    const successor = current.includes(id)
+    const replacement = current.includes(id)
       ? undefined
-      : lineage.listSuccessors(id).findLast((one) => current.includes(one));
+      : lineage.listAllReplacements(id).findLast((one) => current.includes(one));
     const description = shown.length > 1 ? (await reader.describe(id)).description : undefined;
-    return { ...cluster, ...omitUndefined({ successor, description }) };
+    return { ...cluster, ...omitUndefined({ replacement, description }) };
   });
 }
 

@@ -37,7 +37,7 @@ export async function findRelatedClusters(
   for (const one of candidates)
     for (const view of views)
       try {
-        restores.push([one, ...(await listPredecessors(view, one))]);
+        restores.push([one, ...(await listSourceAndReplaced(view, one))]);
       } catch (error) {
         if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
         damaged.set(one, String(error.context?.key));
@@ -61,7 +61,7 @@ async function listNativeIds(repository: Repository): Promise<string[]> {
 }
 
 /** Lists the source of a restored cluster, and the clusters that it has replaced. */
-async function listPredecessors(repository: Repository, cluster: string): Promise<string[]> {
+async function listSourceAndReplaced(repository: Repository, cluster: string): Promise<string[]> {
   if (isFingerprint(cluster)) {
     const origin = await readRestateOrigin(repository, BigInt(cluster));
     return origin === undefined ? [] : [origin.source.fingerprint, origin.replaces];
@@ -75,7 +75,8 @@ async function listPredecessors(repository: Repository, cluster: string): Promis
 /** Lists the clusters in a native cluster's past. Its copies are not among them, and may have keys of their own. */
 export async function listEarlierClusters(repository: Repository, cluster: string): Promise<string[]> {
   const found = new Set([cluster]);
-  for (const one of found) for (const earlier of await listPredecessors(repository, one)) found.add(earlier);
+  for (const one of found)
+    for (const earlier of await listSourceAndReplaced(repository, one)) found.add(earlier);
   return [...found].slice(1);
 }
 

@@ -107,7 +107,7 @@ async function listAliases(repository: Repository, keys: readonly string[]): Pro
     for (const inheritance of inheritances) {
       const holder = object && inheritance.findHolder(object);
       if (object && holder)
-        aliases.add(locateObject(holder, object)).add(locateObject(inheritance.heir, object));
+        aliases.add(locateObject(holder, object)).add(locateObject(inheritance.restored, object));
     }
   }
   return [...aliases];

@@ -6,7 +6,7 @@ import { openPoints } from '../../engines/clusters/connection.ts';
 import { type TestRestoreResult, testRestore } from '../../engines/native/backup/testSnapshots.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { newestFirst } from '../../repository/native/moments/moments.ts';
 import { listPeriods } from '../../repository/native/moments/periods.ts';
@@ -27,7 +27,7 @@ export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = a
   if (isRecorded && (ids.length > 0 || (point ?? 'latest') !== 'latest'))
     throw usageError('--record tests the newest backup, so no other can be named.');
   const opened = await app.connectAny();
-  const connection = opened.engine === 'restate' ? await followSuccessor(opened) : opened;
+  const connection = opened.engine === 'restate' ? await followReplacements(opened) : opened;
   if (ids.length > 0 && connection.engine === 'restate')
     throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
   if (ids.length > 0 && point !== undefined)

@@ -46,17 +46,17 @@ export function branchesText<T extends BranchReport>(
 ): string[] {
   if (branches.length === 1) return branches.flatMap(describe);
   const current = branches.find(({ state }) => state === 'current');
-  const successor = branches.findLast(({ origin }) => origin?.replaces === current?.fingerprint);
+  const replacement = branches.findLast(({ origin }) => origin?.replaces === current?.fingerprint);
   return listOf(
     ...branches.flatMap((branch, index) => [
       ...(index === 0 ? [] : ['']),
       `Branch ${branch.fingerprint} (${STATES[branch.state]})`,
       ...[...originText(branch), ...describe(branch)].map((text) => text.replace(/^/gm, '  ')),
     ]),
-    successor &&
+    replacement &&
       `\nThe configuration names branch ${current?.fingerprint}, ` +
-        `from which a restore made branch ${successor.fingerprint}. ` +
-        `If that restore replaced this cluster, set \`cluster.fingerprint\` to ${successor.fingerprint}.`,
+        `from which a restore made branch ${replacement.fingerprint}. ` +
+        `If that restore replaced this cluster, set \`cluster.fingerprint\` to ${replacement.fingerprint}.`,
   );
 }
 

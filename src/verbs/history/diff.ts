@@ -14,7 +14,7 @@ import { findChanges } from '../../engines/restate/history/changes.ts';
 import { viewCluster } from '../../engines/restate/history/laterRecords.ts';
 import { openMoment } from '../../engines/restate/history/pastMoment.ts';
 import { matchSelection } from '../../engines/restate/history/serviceState.ts';
-import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import type { App } from '../app.ts';
 import { compareObjects } from '../objectComparison.ts';
@@ -26,7 +26,7 @@ export const diffCommand: Command<App, 'history diff'> = async (app, _, options)
   const { service } = selected;
   const typed = { handlers: options.texts('handler'), ...parseDeployments(options.texts('deployment')) };
   const [fromText, toText] = [options.required('from'), options.text('to')];
-  const connection = await followSuccessor(requireRestate(await app.connectAny(), '`history`'));
+  const connection = await followReplacements(requireRestate(await app.connectAny(), '`history`'));
   const open = (wanted: string) => openMoment(app, connection, { wanted, nearestProven: false });
   const from = await resolveMomentFlag(connection, '--from', fromText);
   const to = toText && (await resolveMomentFlag(connection, '--to', toText));

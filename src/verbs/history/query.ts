@@ -10,7 +10,7 @@ import { plural } from '../../core/text.ts';
 import { requireRestate } from '../../engines/clusters/connection.ts';
 import { type OpenMoment, openMoment } from '../../engines/restate/history/pastMoment.ts';
 import { type QueryResult, runQuery } from '../../engines/restate/history/query.ts';
-import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { resolveMomentFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../app.ts';
@@ -25,7 +25,7 @@ export const queryCommand: Command<App, 'history query'> = async (app, [sql], op
   if (sql === undefined && format === 'csv') throw usageError('--format csv needs a query.');
   const at = options.required('at');
   const open = async (): Promise<OpenMoment> => {
-    const connection = await followSuccessor(requireRestate(await app.connectAny(), '`history`'));
+    const connection = await followReplacements(requireRestate(await app.connectAny(), '`history`'));
     const wanted = await resolveMomentFlag(connection, '--at', at);
     return await openMoment(app, connection, { wanted, nearestProven: options.flag('nearestProven') });
   };

@@ -20,9 +20,9 @@ import {
   type TimelineRequest,
   type TimelineSource,
 } from '../../engines/restate/history/timeline.ts';
-import { listStretches } from '../../engines/restate/moments/lineage/currentBranch.ts';
+import { listCurrentBranches } from '../../engines/restate/moments/lineage/currentBranch.ts';
 import { findClusterAt } from '../../engines/restate/moments/lineage/findBranch.ts';
-import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { resolveTimeFlag } from '../../engines/restate/moments/relativeTime.ts';
 import { describeDamage } from '../../engines/restate/moments/source.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
@@ -33,7 +33,7 @@ const DEFAULT_LIMIT = 1_000;
 
 export const showCommand: Command<App, 'history show'> = async (app, [service = '', key = ''], options) => {
   const limit = options.count('limit', 1) ?? DEFAULT_LIMIT;
-  const connection = await followSuccessor(requireRestate(await app.connectAny(), '`history`'));
+  const connection = await followReplacements(requireRestate(await app.connectAny(), '`history`'));
   const [fromText, toText = 'latest'] = [options.text('from'), options.text('to')];
   const from = fromText === undefined ? 0 : await resolveTimeFlag(connection, '--from', fromText);
   const to = await resolveTimeFlag(connection, '--to', toText);
@@ -78,7 +78,9 @@ async function openSources(
   const problems: string[] = [];
   let archivedUntil: number | null = null;
   let { from } = range;
-  for (const { fingerprint, until } of newest === undefined ? [] : await listStretches(connection, newest)) {
+  for (const { fingerprint, until } of newest === undefined
+    ? []
+    : await listCurrentBranches(connection, newest)) {
     const to = Math.min(range.to, until);
     if (to < from) continue;
     const archive = new RecordArchive(repository, fingerprint);

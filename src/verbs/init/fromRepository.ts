@@ -157,7 +157,7 @@ async function findStoredCluster(
     const current =
       cluster.driver === 'restate'
         ? (await findSuccession(backups, BigInt(cluster.id))).current
-        : cluster.successor;
+        : cluster.replacement;
     if (current !== undefined && String(current) !== cluster.id)
       app.reporter.warn(
         `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses its backups. ` +

@@ -22,7 +22,7 @@ import { resumeLogs } from '../../engines/restate/backup/barrier.ts';
 import { verifyRestatePoint } from '../../engines/restate/backup/pointVolumes.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { findPoint } from '../../engines/restate/moments/lineage/findBranch.ts';
-import { followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
 import { readOrigins } from '../../repository/native/lineage/restores.ts';
@@ -177,7 +177,7 @@ export const restorePointShowCommand: Command<App> = async (app, [wanted = '']) 
 export const restorePointVerifyCommand: Command<App> = async (app, names) => {
   const connection = await app.connectAny();
   const points = await (connection.engine === 'restate'
-    ? verifyOfRestate(await followSuccessor(connection), names)
+    ? verifyOfRestate(await followReplacements(connection), names)
     : verifyNative(connection, names));
   const doubtful = connection.engine === 'restate' ? [] : await listDoubtful(connection, names, points);
   // A doubt about an older point does not count, so that creating a new point makes the command pass again.

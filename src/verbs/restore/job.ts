@@ -14,7 +14,7 @@ import type { RestateConnection } from '../../engines/restate/connection.ts';
 import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
 import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
 import { prefersVolumes } from '../../engines/restate/load/target.ts';
-import { assertNotReplaced, followSuccessor } from '../../engines/restate/moments/lineage/replacement.ts';
+import { assertNotReplaced, followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
 import type { App } from '../app.ts';
@@ -85,9 +85,10 @@ export async function chooseJob(
     );
   const job = { connection: withUnlistedClusters(connection), wanted: await toAbsoluteTime(connection, to) };
   const copy = parseCopyRequest(options);
-  const current = options.text('from') === 'volumes' ? job.connection : await followSuccessor(job.connection);
+  const current =
+    options.text('from') === 'volumes' ? job.connection : await followReplacements(job.connection);
   if (await usesVolumes({ ...job, connection: current }, options)) {
-    // The volumes bring back the configured cluster itself, without the work of its successor.
+    // The volumes bring back the configured cluster itself, without the work of its replacement.
     await assertNotReplaced(job.connection, { onlyIfPromoted: job.wanted !== 'latest' });
     return { ...job, kind: 'volumes' };
   }

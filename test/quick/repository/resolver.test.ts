@@ -256,7 +256,7 @@ test("damage that is seen in a source's point is recorded for the cluster that h
   expect(await site.codes()).toEqual([]);
 });
 
-test("a report does not take an heir's name for a damaged object for another copy of it", async () => {
+test("a report does not take a restored cluster's name for a damaged object for another copy of it", async () => {
   const site = await RestoredSite.withHistory();
   await site.compact();
   await deleteKeys(site, /\.(open|batch)$/);

@@ -61,7 +61,7 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
     'throw first;',
   ),
   mutation(
-    'backup: latest ignores the entries of a successor',
+    'backup: latest ignores the entries of a replacement',
     'if (objection !== undefined) throw objection;',
     '',
   ),

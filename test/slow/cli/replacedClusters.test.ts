@@ -16,7 +16,7 @@ let first: SampleArchive;
 
 // The commands share a repository in which a standby, cluster 8, has replaced cluster 7.
 beforeAll(async () => {
-  dir = await mkdtemp(join(tmpdir(), 'vlog-dr-successors-'));
+  dir = await mkdtemp(join(tmpdir(), 'vlog-dr-replaced-'));
   first = await SampleArchive.filled(await openFileRepository(`file://${dir}/repository`, { create: true }));
   await first.addSet(1);
   await promote(7n, 8n, 120);
@@ -67,7 +67,7 @@ test('a restore does not replace a cluster that was backed up afterwards, but a 
   expect(await succeed(7n)).toMatchObject({ current: 9n, rivals: [] });
 });
 
-test('of two successors, the one with the later data is current', async () => {
+test('of two replacements, the one with the later data is current', async () => {
   await promote(7n, 8n, 120);
   await restore(7n, 9n, 200, false);
   expect(await succeed(7n)).toMatchObject({ current: 8n });
@@ -85,7 +85,7 @@ test('a restored cluster competes with a source that has outlived it, unless it 
   expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
 });
 
-test('two successors compete if they ran at the same time', async () => {
+test('two replacements compete if they ran at the same time', async () => {
   await restore(7n, 8n, 120);
   await restore(7n, 9n, 150);
   expect(await succeed(7n)).toMatchObject({ current: 9n, competitors: [8n] });
@@ -101,7 +101,7 @@ test('a promotion that was interrupted before its first backup has no data to fo
   expect(await succeed(7n)).toMatchObject({ current: 7n });
 });
 
-test('history show reads the archive of the successor', async () => {
+test('history show reads the archive of the replacement', async () => {
   const { stdout, stderr } = await run('history', 'show', 'cart', 'alice', '--json');
   expect(JSON.parse(stdout)).toMatchObject({ archivedUntil: 181 });
   expect(stderr).toContain('Cluster 8 has replaced cluster 7');
@@ -112,7 +112,7 @@ test.each([
   ['restore-point', 'create'],
   ['restore', '--to', 'latest', '--from', 'volumes'],
   ['restore', '--to', 'latest', '--service', 'cart', '--key', 'alice'],
-])('%s refuses a replaced cluster, and names the successor (case %#)', async (...args) => {
+])('%s refuses a replaced cluster, and names the replacement (case %#)', async (...args) => {
   const { code, stdout } = await run(...args, '--json');
   expect(code).toBe(4);
   expect(JSON.parse(stdout).error).toMatchObject({ code: 'E_WRONG_CLUSTER', context: { successor: '8' } });

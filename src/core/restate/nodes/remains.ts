@@ -45,9 +45,9 @@ export interface Remains {
   readonly shortLogs: readonly number[];
   /**
    * Present if a restore has replaced the cluster, and no node says which of the two it belongs to. Short logs
-   * then prove no loss, because they may be those of this successor.
+   * then prove no loss, because they may be those of this replacement.
    */
-  readonly successor?: bigint;
+  readonly replacement?: bigint;
   /**
    * Whether a surviving metadata store has marked every log-server as `data-loss`. Such nodes exit when they
    * start.
@@ -80,7 +80,7 @@ export function judgeRemains(remains: Remains): LossKind | undefined {
       : undefined;
   }
   if (isMarkedLost) return 'marked';
-  if (hasOwn) return shortLogs.length > 0 && remains.successor === undefined ? 'short' : undefined;
+  if (hasOwn) return shortLogs.length > 0 && remains.replacement === undefined ? 'short' : undefined;
   return logServers.some(({ holds }) => holds === 'nothing') ? 'empty' : undefined;
 }
 

@@ -40,7 +40,7 @@ export interface StandbyObservation {
     /** Why the standby can never catch up with production. */
     readonly outdated?: string;
     readonly replacedBy?: string;
-    /** The repository names this standby as production's successor. */
+    /** The repository names this standby as production's replacement. */
     readonly isPromotionRecorded?: true;
   };
   /** Present if a switchover to this standby has begun. */

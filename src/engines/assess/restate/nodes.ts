@@ -33,7 +33,7 @@ export async function assessNodes(
     nodes: rebuilt.nodes,
     settings,
   });
-  const isNamesake = (observed: NodeEvidence) =>
+  const hasSameName = (observed: NodeEvidence) =>
     cachedNodes(observed)?.clusterName === rebuilt.identity?.name;
   return {
     logServers: current.map((observed) => assessServer(observed, observation, rebuilt)),
@@ -46,7 +46,7 @@ export async function assessNodes(
       .filter((observed) => isForeign(observed, rebuilt))
       .flatMap((observed) => findRename(observed, observation) ?? []),
     foreignAddresses: others
-      .filter((observed) => isForeign(observed, rebuilt) && isNamesake(observed))
+      .filter((observed) => isForeign(observed, rebuilt) && hasSameName(observed))
       .map(({ address }) => address),
   };
 }

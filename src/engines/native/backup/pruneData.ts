@@ -171,7 +171,7 @@ async function listOwnKeys(
   return (
     inheritances &&
     inheritance &&
-    new Set(await toArray(inheritances.stored.list(toPrefix(inheritance.heir))))
+    new Set(await toArray(inheritances.stored.list(toPrefix(inheritance.restored))))
   );
 }
 

@@ -64,19 +64,19 @@ export async function planSourcesPrune(
   const histories = await readHistories(cluster);
   if (histories === undefined) return [];
   const { lineage } = histories;
-  const replaced = lineage.listPredecessors(clusterId);
+  const replaced = lineage.listAllReplaced(clusterId);
   // If a replaced cluster is production after all, it also needs the clusters before it.
-  const [contender] = await histories.filterContenders(replaced);
+  const [candidate] = await histories.filterCandidates(replaced);
   const sources = (await listOrigins(repository, clusterId)).map(({ source }) => source);
   const expired: SourcePrune[] = [];
   for (const id of new Set([...replaced, ...sources])) {
     if (!replaced.includes(id))
       expired.push(keep(id, 'This cluster has not replaced it, so use its own configuration to prune it.'));
-    else if (lineage.listReplacements(clusterId).length > 0)
+    else if (lineage.listDirectReplacements(clusterId).length > 0)
       expired.push(
-        keep(id, 'This cluster has been replaced too, so only its successor prunes earlier clusters.'),
+        keep(id, 'This cluster has been replaced too, so only its replacement prunes earlier clusters.'),
       );
-    else if (contender !== undefined) expired.push(keep(id, describeContinued(contender)));
+    else if (candidate !== undefined) expired.push(keep(id, describeContinued(candidate)));
     else expired.push(await planSource(histories, clusterId, id, retention));
   }
   if (expired.every(({ deleted }) => deleted.length === 0)) return expired;
@@ -162,7 +162,7 @@ async function planSource(
   if (retention === undefined)
     return keep(source, 'They expire only with --data and an --older-than above 0.');
   const { keepFrom, archivedFrom = keepFrom } = retention;
-  const replacedAt = lineage.listReplacements(source).map(({ restoredAt }) => restoredAt);
+  const replacedAt = lineage.listDirectReplacements(source).map(({ restoredAt }) => restoredAt);
   if (Math.max(...replacedAt, refs.at(-1)?.at ?? 0, newestFirst(periods)[0]?.lastAt ?? 0) >= keepFrom)
     return keep(source, 'It was replaced too recently.');
   const hasCuts = (await findNewestCut(points, current)) !== undefined;

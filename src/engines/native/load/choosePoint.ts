@@ -5,8 +5,8 @@ import { type IncompleteMoment, offerIncomplete } from '../../../core/incomplete
 import {
   chooseHistory,
   type Destination,
-  listNamesakes,
   listReplaced,
+  listWithSameName,
 } from '../../../core/lineage/history.ts';
 import type { ClusterProgress } from '../../../core/lineage/lineage.ts';
 import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
@@ -30,7 +30,7 @@ export interface ChosenPoint extends OpenCut {
   /** The clusters that a restore of the point replaces. Empty if it makes a copy. */
   readonly replaces: readonly ClusterProgress[];
   /** The point belongs to a cluster that has replaced the configured one. */
-  readonly isOfSuccessor?: boolean;
+  readonly isOfReplacement?: boolean;
   /** A later, incomplete moment that was not chosen. */
   readonly newer?: IncompleteMoment | undefined;
   /** Remarks on the choice, for the operator. */
@@ -44,7 +44,7 @@ interface Found extends HistorySearch {
 
 /**
  * Selects the restore point or the archived moment to restore into the cluster `target`. `latest` and times
- * follow the replacements. `latest` is refused if a successor has backed-up entries but no cut.
+ * follow the replacements. `latest` is refused if a replacement has backed-up entries but no cut.
  * A later, incomplete moment is selected by its exact time, or if `takesIncomplete` agrees.
  */
 export async function findPointToRestore(
@@ -76,9 +76,9 @@ export async function findPointToRestore(
     doubts,
     leftBehind,
     newer: found.newer && { at: found.newer.at, incomplete: found.newer.incomplete },
-    isOfSuccessor: histories.lineage.listSuccessors(target).includes(found.cut.cluster.id),
+    isOfReplacement: histories.lineage.listAllReplacements(target).includes(found.cut.cluster.id),
     replaces,
-    notes: [...(await describeChoice(histories, found)), ...(await describeNamesakes(histories))],
+    notes: [...(await describeChoice(histories, found)), ...(await describeWithSameName(histories))],
   };
 }
 
@@ -148,7 +148,7 @@ async function chooseCut(histories: Histories, selector: Selector): Promise<Foun
     assertUndamaged([...(search?.searched.values() ?? [])].flat());
     const doubts = search ? await listDoubts(histories, selector, { ...search, cut: undefined }) : [];
     if (selector.kind === 'time' || doubts.length > 0)
-      throw noCut(points, selector, [...doubts, ...(await describeNamesakes(histories))]);
+      throw noCut(points, selector, [...doubts, ...(await describeWithSameName(histories))]);
     if (isLost || offered.length > 0) throw unknownPoint(points.repository, selector.text);
   }
   const cut = requireNative(await points.find(selector.text, from && offered[0]));
@@ -169,7 +169,7 @@ async function listDoubts(
   const { points, lineage } = histories.reader;
   const current = histories.destination.from === undefined ? search.history : undefined;
   const { name } = histories.clusters.get(search.history) ?? {};
-  const namesakes = [...histories.clusters.values()]
+  const sameNamed = [...histories.clusters.values()]
     .filter((one) => one.hasCuts && (one.name === undefined || one.name === name))
     .map(({ clusterId }) => clusterId);
   const request = {
@@ -177,15 +177,15 @@ async function listDoubts(
     searched: search.searched,
     restores: lineage.listRestores(),
     current,
-    namesakes,
+    sameNamed,
   };
   return await findDoubts(points.repository, request, search.cut);
 }
 
 async function listLeftBehind({ reader }: Histories, { cluster, logs }: StoredCut): Promise<LaterEntries[]> {
   const { lineage } = reader;
-  const successors = lineage.listSuccessors(cluster.id).flatMap((id) => lineage.findRestore(id) ?? []);
-  const later = await TaskPool.each(successors, 1, async ({ clusterId, logs: restored }) =>
+  const replacements = lineage.listAllReplacements(cluster.id).flatMap((id) => lineage.findRestore(id) ?? []);
+  const later = await TaskPool.each(replacements, 1, async ({ clusterId, logs: restored }) =>
     listGrowth(restored, (await reader.measure(clusterId)).logs).map((span) => ({ clusterId, ...span })),
   );
   // A follower of 0.6.0 may have recorded the cut during a restore, without the logs that it had not reached.
@@ -240,13 +240,13 @@ async function describeChoice(histories: Histories, { history }: Found): Promise
 }
 
 /** Describes the unrelated clusters with the configured name that are not among the choices. */
-async function describeNamesakes(histories: Histories): Promise<string[]> {
+async function describeWithSameName(histories: Histories): Promise<string[]> {
   const { reader, lineage, destination } = histories;
   if (destination.from !== undefined) return [];
   const related = chooseHistory(histories).flatMap((id) =>
-    lineage.listFamily(lineage.findOriginal(id) ?? id),
+    lineage.listConnected(lineage.findOriginal(id) ?? id),
   );
-  const others = await reader.describeAll(listNamesakes(histories).filter((id) => !related.includes(id)));
+  const others = await reader.describeAll(listWithSameName(histories).filter((id) => !related.includes(id)));
   return others.map(
     ({ clusterId, description }) =>
       `Another cluster has the same name: ${description} To restore its history, pass --from ${clusterId}.`,

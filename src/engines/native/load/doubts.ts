@@ -17,7 +17,7 @@ import { type ArchiveLocation, listRecentPeriods } from '../../../repository/nat
 import type { Repository } from '../../../repository/repository.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { Reporter } from '../../../system/ports.ts';
-import { listLostLinks, listUntrustedSuccessors } from './lineage/hiddenReplacements.ts';
+import { listLostLinks, listUntrustedReplacements } from './lineage/hiddenReplacements.ts';
 import type { UnusableCuts } from './unusableCuts.ts';
 import { listUnlinked, listUntrusted, listUnusableCuts } from './unusableCuts.ts';
 
@@ -45,13 +45,13 @@ export interface Search {
   /** The cluster that was taken for the current one. Absent if the operator has named it. */
   readonly current?: ClusterId | undefined;
   /** The clusters with its name, or an unknown one, that no readable record links with it. */
-  readonly namesakes?: readonly ClusterId[];
+  readonly sameNamed?: readonly ClusterId[];
 }
 
 /** Returns a few sentences for each reason to doubt the result of a search. If it has found no cut, they explain that. */
 export async function findDoubts(
   repository: Repository,
-  { at, searched, restores, current, namesakes = [] }: Search,
+  { at, searched, restores, current, sameNamed = [] }: Search,
   cut: CutOutline | undefined,
 ): Promise<string[]> {
   // A cut holds every entry up to its own time. Whatever anyone has stored, that time can therefore be restored.
@@ -63,16 +63,16 @@ export async function findDoubts(
   let unusable = [...searched.values()].flat();
   for (const clusterId of searched.keys())
     unusable = unusable.concat(await listUnusableCuts({ repository, clusterId }, interval, restores));
-  const successors =
-    current && (await listUntrustedSuccessors({ repository, clusterId: current }, restores, cut));
-  for (const { clusterId, ...successor } of successors ?? []) {
-    restoredFrom.set(clusterId, successor.restoredFrom);
+  const replacements =
+    current && (await listUntrustedReplacements({ repository, clusterId: current }, restores, cut));
+  for (const { clusterId, ...replacement } of replacements ?? []) {
+    restoredFrom.set(clusterId, replacement.restoredFrom);
     const location = { repository, clusterId };
     unusable = unusable.concat(await listUntrusted(location, [], interval), await listUnlinked(location));
   }
   if (current !== undefined && cut !== undefined)
     unusable = unusable.concat(
-      await listLostLinks({ repository, clusterId: current }, restores, { namesakes, cut }),
+      await listLostLinks({ repository, clusterId: current }, restores, { sameNamed, cut }),
     );
 
   const better = unusable.filter(
@@ -115,7 +115,7 @@ function describeCause({ cause, clusterId, key, until }: UnusableCuts): string {
       );
     case 'unlinked':
       return (
-        `Cluster ${clusterId} may be the successor, but the record of a restore that leads to it is untrusted, damaged or ` +
+        `Cluster ${clusterId} may be the replacement, but the record of a restore that leads to it is untrusted, damaged or ` +
         'missing, or this machine cannot decrypt it. If the keys were rotated, get the current ones. Otherwise, ' +
         `if your applications were using that cluster, pass --from ${clusterId}.`
       );
@@ -126,7 +126,7 @@ function describeCause({ cause, clusterId, key, until }: UnusableCuts): string {
   }
 }
 
-/** Warns if a cluster's newest backups, or those of its successors, are signed by another key. */
+/** Warns if a cluster's newest backups, or those of its replacements, are signed by another key. */
 export async function warnOfStaleKey(
   location: ArchiveLocation,
   reporter: Pick<Reporter, 'warn'>,
@@ -136,8 +136,8 @@ export async function warnOfStaleKey(
   const interval = { after: await findLastCutTime(location), at: Infinity };
   const restores = (await readOrigins(repository)).map(toRestore);
   let untrusted = await listUntrusted(location, await listRecentPeriods(location), interval);
-  for (const successor of await listUntrustedSuccessors(location, restores))
-    untrusted = untrusted.concat(await listUntrusted({ ...successor, repository }, [], interval));
+  for (const replacement of await listUntrustedReplacements(location, restores))
+    untrusted = untrusted.concat(await listUntrusted({ ...replacement, repository }, [], interval));
   const newer = untrusted.find(({ until }) => until > interval.after);
   if (newer === undefined) return;
   reporter.warn(

@@ -54,8 +54,8 @@ export async function inheritEntries(
   const inheritable = all
     .filter(({ mayInherit }) => mayInherit)
     .map(({ need, piece }) => ({ logletId: need.logletId, object: piece.object }));
-  const heir = { clusterId: own.clusterId, logId, logletId };
-  const inheritance = await writeInheritance(own.repository, heir, source.archive.clusterId, inheritable);
+  const restored = { clusterId: own.clusterId, logId, logletId };
+  const inheritance = await writeInheritance(own.repository, restored, source.archive.clusterId, inheritable);
   const held = await TaskPool.each(all, UPLOADS, async ({ need, piece, mayInherit }) => {
     if (mayInherit && inheritance?.findHolder(piece.object) !== undefined) return piece.object;
     const upload = async () => await own.putObject(logId, logletId, await source.read(need, piece));

@@ -209,11 +209,11 @@ export async function prepareRestoredBackup(cluster: Cluster): Promise<void> {
 export interface Declaration {
   /** The clusters that had replaced this one, and are copies now. */
   readonly copies: readonly ClusterId[];
-  /** The clusters that competed with this one, and are replaced by it now. */
+  /** The other candidates, which this cluster has now replaced. */
   readonly replaced: readonly ClusterId[];
 }
 
-/** Records that this cluster is the one in use, so that no other history competes with it. Idempotent. */
+/** Records that this cluster is the one in use, so that it is the only candidate. Idempotent. */
 export async function declareProduction(cluster: Cluster): Promise<Declaration> {
   const { clusterId } = cluster;
   const { repository } = requireArchive(cluster);
@@ -233,7 +233,7 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
 
   const before = await ClusterHistories.read(repository);
   const mistaken = before.lineage
-    .listSuccessors(clusterId)
+    .listAllReplacements(clusterId)
     .flatMap((id) => before.lineage.findRestore(id) ?? []);
   const copies = mistaken.filter((restore) => isReplacing(restore, clusterId));
   for (const restore of copies) await rewrite(before, restore, []);
@@ -241,8 +241,8 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
   const after = await ClusterHistories.read(repository);
   const { lineage } = after;
   const own = lineage.findRestore(clusterId);
-  const family = lineage.listFamily(lineage.findOriginal(clusterId) ?? clusterId);
-  const replaced = await after.filterContenders(family.filter((id) => id !== clusterId));
+  const connected = lineage.listConnected(lineage.findOriginal(clusterId) ?? clusterId);
+  const replaced = await after.filterCandidates(connected.filter((id) => id !== clusterId));
   if (own !== undefined && (replaced.length > 0 || !own.intent.isFinished)) {
     const all = [...own.replaces, ...(await after.listProgress(replaced))];
     await rewrite(after, own, [...new Map(all.map((one) => [one.clusterId, one])).values()]);

@@ -167,9 +167,9 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
   let chain = await cluster.metaStore.get(logId);
   if (chain === undefined) {
     const isAttached = goal === 'attach' && log.segments.length > 0;
-    const { descriptor, generation, isHeir } = await begin(refill, ctx, isAttached);
+    const { descriptor, generation, isInherited } = await begin(refill, ctx, isAttached);
     const { copies, replies } = await openLoglet(toSegment(descriptor), cluster.logServers).seal(generation);
-    if (copies.length < descriptor.nodeset.length && !isHeir)
+    if (copies.length < descriptor.nodeset.length && !isInherited)
       throw await notEverywhere(refill, describeReplies(replies));
     await refill.assertWanted?.();
     if (!isAttached) await fill(refill, { logletId: descriptor.logletId, generation }, copies);
@@ -209,8 +209,12 @@ async function inherit(
 async function begin(
   refill: Refill,
   ctx: LogContext,
-  mayBeHeir: boolean,
-): Promise<{ readonly descriptor: Descriptor; readonly generation: Generation; readonly isHeir: boolean }> {
+  mayBeInherited: boolean,
+): Promise<{
+  readonly descriptor: Descriptor;
+  readonly generation: Generation;
+  readonly isInherited: boolean;
+}> {
   const { cluster, pointId, owner, log } = refill;
   const { clusterId, logServers } = cluster;
   const live = await probeServers(ctx, clusterId);
@@ -221,9 +225,9 @@ async function begin(
     const replies = await askStates(logServers, [...logServers.keys()], logletId);
     const states = valuesIn(replies);
     const held = states[0]?.descriptor;
-    const heir = { clusterId, logId: log.logId, logletId };
-    if (mayBeHeir && held && (await cluster.archive?.repository.inheritances?.find(heir)))
-      return { descriptor: held, generation: await findGeneration(cluster, held, live), isHeir: true };
+    const location = { clusterId, logId: log.logId, logletId };
+    if (mayBeInherited && held && (await cluster.archive?.repository.inheritances?.find(location)))
+      return { descriptor: held, generation: await findGeneration(cluster, held, live), isInherited: true };
     const hasOtherGaps = states.some(
       ({ corrupt = [] }) => canonicalJson(corrupt) !== canonicalJson(log.gaps ?? []),
     );
@@ -237,7 +241,7 @@ async function begin(
     await provisionFirst(ctx, descriptor, log.gaps, generation);
     const wanted = Math.min(cluster.policy.nodesetSize, logServers.size);
     if (held === undefined && descriptor.nodeset.length < wanted) refill.onNarrow(live.complaints);
-    return { descriptor, generation, isHeir: false };
+    return { descriptor, generation, isInherited: false };
   }
   throw await notEverywhere(refill, live.complaints);
 }

@@ -48,10 +48,10 @@ export async function findCurrentBranch({ backups, expected }: BackedUpRestate):
 
 /** Finds every branch of the cluster's history. A branch comes after the one that it has replaced. */
 export async function findBranches({ backups }: BackedUpRestate, current: bigint): Promise<BranchListing[]> {
-  const family = await listFamily(backups, current);
-  const retained = family.length === 1 ? family : await listRetainedBranches(backups, current);
+  const lineage = await listFamily(backups, current);
+  const retained = lineage.length === 1 ? lineage : await listRetainedBranches(backups, current);
   const points = await unlessSigned(new RestorePoints(backups.repository).list());
-  return family.map(({ fingerprint, origin, damage }) => {
+  return lineage.map(({ fingerprint, origin, damage }) => {
     const name = String(fingerprint);
     const isRetained = retained.some((branch) => branch.fingerprint === fingerprint);
     const earlier = isRetained ? 'replaced' : 'separate';

@@ -12,7 +12,7 @@ import type { ClusterView } from '../archive/clusterWatch.ts';
 import { type RestateConnection, requireBackups } from '../connection.ts';
 import { readRegistrations } from '../format/registrations.ts';
 import type { PastNode } from '../load/pastNode.ts';
-import { findStretchesFrom, listStretches } from '../moments/lineage/currentBranch.ts';
+import { findBranchesFrom, listCurrentBranches } from '../moments/lineage/currentBranch.ts';
 import { readRegistersAt } from '../moments/source.ts';
 import { type LaterRecords, openNewestHistory, type RecordsRead, replayRecords } from './laterRecords.ts';
 import { connectToPast } from './pastMoment.ts';
@@ -85,10 +85,10 @@ async function locateRecords(
   { fingerprint, view, until }: ChangeRequest,
 ): Promise<LaterRecords | undefined> {
   const start = { fingerprint: BigInt(selection.source.fingerprint), at: selection.at };
-  const stretches = findStretchesFrom(await listStretches(connection, fingerprint), start);
-  if (stretches === undefined) return undefined;
+  const branches = findBranchesFrom(await listCurrentBranches(connection, fingerprint), start);
+  if (branches === undefined) return undefined;
   const archives = await Promise.all(
-    stretches.map(async (one, index) => ({
+    branches.map(async (one, index) => ({
       archive: index === 0 ? node.source.archive : await openNewestHistory(connection, one.fingerprint),
       until: one.until,
     })),

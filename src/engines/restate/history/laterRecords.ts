@@ -132,7 +132,7 @@ export async function replayRecords(
 
 /**
  * A restore retains the LSNs of the restored records, and gives the following LSNs to new ones. So the archive
- * of a replaced cluster is used only up to the restored moment, and only for records that no successor has.
+ * of a replaced cluster is used only up to the restored moment, and only for records that no replacement has.
  */
 async function* readBranch(
   connection: RestateConnection,
@@ -145,11 +145,11 @@ async function* readBranch(
   let next = start;
   try {
     for (const [index, { archive, until }] of replaced.entries()) {
-      const successors = replaced.slice(index + 1).map((one) => findFirst(one.archive));
+      const replacements = replaced.slice(index + 1).map((one) => findFirst(one.archive));
       const first = findFirst(newest) ?? view?.logs.get(logId)?.[0]?.base;
       const end = archive && findExtent(archive.history, logId)?.next;
       if (archive === undefined || end === undefined) continue;
-      const to = [...successors, first].reduce<bigint>((low, one) => least(low, one) ?? low, end);
+      const to = [...replacements, first].reduce<bigint>((low, one) => least(low, one) ?? low, end);
       for await (const records of next < to ? archive.read(logId, { from: next, to }) : []) {
         const discarded = records.findIndex((record) => toMilliseconds(record) > until);
         const restored = discarded < 0 ? records : records.slice(0, discarded);

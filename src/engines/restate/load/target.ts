@@ -80,9 +80,9 @@ async function withOldNodes(
   if (!configured.every(isOld)) return configured;
   const unlisted = addresses.filter((one) => !configured.some(({ address }) => sameAddress(one, address)));
   const others = await Promise.all(unlisted.map((address) => cluster.observeNode(address)));
-  const isNamesake = ({ answer }: NodeEvidence): boolean =>
+  const hasSameName = ({ answer }: NodeEvidence): boolean =>
     answer.kind === 'answered' && answer.ident.clusterName === old.nodes?.clusterName;
-  return [...configured, ...others.filter(isNamesake)];
+  return [...configured, ...others.filter(hasSameName)];
 }
 
 /** The restores of earlier releases left no claim, so their records are looked for too. */

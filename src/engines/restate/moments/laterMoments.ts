@@ -40,26 +40,26 @@ export async function findLaterMoments(
     if (isSource) break;
   }
   if (found !== undefined)
-    evidence.push(...(await findUntrustedSuccessors(repository, searched, { from: foundAt, to: wanted })));
+    evidence.push(...(await findUntrustedReplacements(repository, searched, { from: foundAt, to: wanted })));
   return evidence.map(describeDamage);
 }
 
 /** Finds the clusters with untrusted backups that claim to have replaced one of these clusters within a time range. */
-async function findUntrustedSuccessors(
+async function findUntrustedReplacements(
   repository: Repository,
   clusters: readonly bigint[],
   { from, to }: { readonly from: number; readonly to: number },
 ): Promise<ObjectProblem[]> {
   if (repository.signed === undefined) return [];
   const keys = await toArray(repository.signed.listUntrusted('restate/'));
-  const successors: ObjectProblem[] = [];
+  const replacements: ObjectProblem[] = [];
   for (const fingerprint of new Set(keys.map((key) => BigInt(key.split('/')[1] ?? 0)))) {
     const origin = clusters.includes(fingerprint)
       ? undefined
       : await readUnverifiedOrigin(repository, fingerprint);
     if (origin === undefined || !clusters.includes(BigInt(origin.replaces))) continue;
     if (from <= origin.restoredAt && origin.restoredAt <= to)
-      successors.push(toUntrusted(originKey(fingerprint)));
+      replacements.push(toUntrusted(originKey(fingerprint)));
   }
-  return successors;
+  return replacements;
 }

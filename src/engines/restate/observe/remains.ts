@@ -37,7 +37,7 @@ export async function observeRemains(search: Search): Promise<Remains> {
       ? await findSuccession(search.backups, backedUp.fingerprint)
       : {};
   return {
-    ...(current !== backedUp.fingerprint && { successor: current }),
+    ...(current !== backedUp.fingerprint && { replacement: current }),
     clusterName: search.name,
     nodes,
     hadRecords: backedUp.dataUntil !== undefined || backedUp.ends.some(({ end }) => end > 1n),

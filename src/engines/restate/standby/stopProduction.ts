@@ -145,7 +145,7 @@ export async function stopElections(
   await rereadEpochs(cluster);
 }
 
-/** Lets production name its successor, even if the repository could not be written. */
+/** Lets production name its replacement, even if the repository could not be written. */
 export async function markReplaced(
   production: RestateConnection,
   finished: NonNullable<SwitchoverMark['finished']>,

@@ -20,10 +20,10 @@ import { toLocation } from './record.ts';
 /** Lists a loglet, followed by those through which it has inherited the object. The last one is the object's author. */
 export async function listHolders(
   repository: Repository,
-  heir: LogletLocation,
+  restored: LogletLocation,
   object: DataObject,
 ): Promise<LogletLocation[]> {
-  const holders = [heir];
+  const holders = [restored];
   // The loop also visits the holders that it adds.
   for (const holder of holders) {
     const earlier = (await repository.inheritances?.find(holder))?.findHolder(object);
@@ -63,7 +63,7 @@ export async function decodeStored(
 ): Promise<DecodedObject> {
   const bytes = await expandObject(stored, object.sizeBytes);
   const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
-  // The heir's record vouches for an inherited object, so the records of earlier clusters are not needed.
+  // The restored loglet's record vouches for an inherited object, so the records of earlier clusters are not needed.
   const isInherited =
     !hasHead(bytes, { ...own, ...object }) && (await repository.inheritances?.find(own))?.findHolder(object);
   const author = isInherited ? readAuthor(bytes) : undefined;

@@ -22,25 +22,28 @@ export async function* listWithInherited(
     inheritedBy && new Set(inheritedBy.flatMap(({ loglets }) => loglets.map((one) => one.logletId)));
   // A listing that starts among the objects of a loglet has skipped its record.
   const entered = toLocation(range?.after ?? '');
-  const heirs = new Map(entered && (await inheritances.find(entered)) ? [[toPrefix(entered), entered]] : []);
+  const restoredLoglets = new Map(
+    entered && (await inheritances.find(entered)) ? [[toPrefix(entered), entered]] : [],
+  );
   const own: string[] = [];
   for await (const key of inheritances.stored.list(prefix, range)) {
-    const heir = isRecordKey(key) ? toLocation(key) : undefined;
-    if (heir !== undefined && wanted?.has(heir.logletId) !== false) heirs.set(toPrefix(heir), heir);
-    if (heirs.size === 0) yield key;
+    const restored = isRecordKey(key) ? toLocation(key) : undefined;
+    if (restored !== undefined && wanted?.has(restored.logletId) !== false)
+      restoredLoglets.set(toPrefix(restored), restored);
+    if (restoredLoglets.size === 0) yield key;
     else own.push(key);
   }
-  if (heirs.size === 0) return;
+  if (restoredLoglets.size === 0) return;
 
-  const found = await TaskPool.each([...heirs.values()], REQUESTS_AT_A_TIME, (heir) =>
-    inheritances.find(heir),
+  const found = await TaskPool.each([...restoredLoglets.values()], REQUESTS_AT_A_TIME, (restored) =>
+    inheritances.find(restored),
   );
   const listings = planListings(
     found.filter((one) => one !== undefined),
     range,
   );
   const inherited = await TaskPool.each(listings, REQUESTS_AT_A_TIME, async (listing) =>
-    toHeirKeys(
+    toRestoredKeys(
       await toArray(listWithInherited(inheritances, listing.prefix, listing.range, listing.inheritances)),
       listing.inheritances,
     ),
@@ -56,11 +59,11 @@ interface SourceListing {
 
 /** The loglets that lie entirely within the range share one listing, so that many logs do not cost a request each. */
 function planListings(all: readonly Inheritance[], range: KeyRange = {}): SourceListing[] {
-  const isWithin = ({ heir }: Inheritance): boolean =>
-    isInRange(toPrefix(heir), range) && isInRange(endOfPrefix(toPrefix(heir)), range);
+  const isWithin = ({ restored }: Inheritance): boolean =>
+    isInRange(toPrefix(restored), range) && isInRange(endOfPrefix(toPrefix(restored)), range);
   const shared = [...new Set(all.filter(isWithin).map(({ source }) => source))].map((source) => {
     const inheritances = all.filter((one) => isWithin(one) && one.source === source);
-    const logs = inheritances.map(({ heir }) => dataPrefix(source, heir.logId));
+    const logs = inheritances.map(({ restored }) => dataPrefix(source, restored.logId));
     return {
       prefix: allDataPrefix(source),
       range: { after: logs[0], before: endOfPrefix(logs.at(-1) ?? '') },
@@ -74,14 +77,14 @@ function planListings(all: readonly Inheritance[], range: KeyRange = {}): Source
 }
 
 function planPartialListings(inheritance: Inheritance, range: KeyRange): SourceListing[] {
-  const { heir, source, loglets } = inheritance;
+  const { restored, source, loglets } = inheritance;
   const listings: SourceListing[] = [];
   for (const { logletId, from, to } of loglets) {
-    const held = objectsStartingIn(heir.clusterId, heir, { from, to });
+    const held = objectsStartingIn(restored.clusterId, restored, { from, to });
     const after = range.after !== undefined && range.after > held.after ? range.after : held.after;
     const before = range.before !== undefined && range.before < held.before ? range.before : held.before;
     if (after >= before) continue;
-    const prefix = toPrefix({ clusterId: source, logId: heir.logId, logletId });
+    const prefix = toPrefix({ clusterId: source, logId: restored.logId, logletId });
     listings.push({
       prefix,
       range: { after: prefix + toName(after), before: prefix + toName(before) },
@@ -91,8 +94,8 @@ function planPartialListings(inheritance: Inheritance, range: KeyRange): SourceL
   return listings;
 }
 
-function toHeirKeys(keys: readonly string[], inheritances: readonly Inheritance[]): string[] {
-  const byLog = new Map(inheritances.map((one) => [one.heir.logId, one]));
+function toRestoredKeys(keys: readonly string[], inheritances: readonly Inheritance[]): string[] {
+  const byLog = new Map(inheritances.map((one) => [one.restored.logId, one]));
   const renamed: string[] = [];
   for (const key of keys) {
     const location = toLocation(key);
@@ -100,7 +103,7 @@ function toHeirKeys(keys: readonly string[], inheritances: readonly Inheritance[
     if (location === undefined || object === undefined) continue;
     const inheritance = byLog.get(location.logId);
     if (inheritance?.findHolder(object)?.logletId === location.logletId)
-      renamed.push(toPrefix(inheritance.heir) + toName(key));
+      renamed.push(toPrefix(inheritance.restored) + toName(key));
   }
   return renamed;
 }

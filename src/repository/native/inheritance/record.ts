@@ -24,8 +24,8 @@ export function toLocation(key: string): LogletLocation | undefined {
 }
 
 /** The record is stored twice, because a whole history depends on it. Both keys sort before the loglet's objects. */
-export function listRecordKeys(heir: LogletLocation): string[] {
-  return ['a', 'b'].map((copy) => `${toPrefix(heir)}0-${copy}.inherited`);
+export function listRecordKeys(restored: LogletLocation): string[] {
+  return ['a', 'b'].map((copy) => `${toPrefix(restored)}0-${copy}.inherited`);
 }
 
 export function isRecordKey(key: string): boolean {
@@ -34,19 +34,19 @@ export function isRecordKey(key: string): boolean {
 
 export async function readInheritance(
   repository: Repository,
-  heir: LogletLocation,
+  restored: LogletLocation,
 ): Promise<Inheritance | undefined> {
-  const record = await readRecord(repository, heir);
+  const record = await readRecord(repository, restored);
   return record && new Inheritance(record);
 }
 
 async function readRecord(
   repository: Repository,
-  heir: LogletLocation,
+  restored: LogletLocation,
 ): Promise<InheritanceRecord | undefined> {
-  for (const key of listRecordKeys(heir)) {
+  for (const key of listRecordKeys(restored)) {
     const found = await readUnlessNewer(repository, key, (bytes) => decodeSigned(inheritanceSchema, bytes));
-    if (found?.ok && toPrefix(found.value.heir) === toPrefix(heir)) return found.value;
+    if (found?.ok && toPrefix(found.value.heir) === toPrefix(restored)) return found.value;
   }
   return undefined;
 }
@@ -54,7 +54,7 @@ async function readRecord(
 /** A record never changes, so this returns the one of an earlier or concurrent run if there is any. */
 export async function writeInheritance(
   repository: Repository,
-  heir: LogletLocation,
+  restored: LogletLocation,
   source: ClusterId,
   objects: readonly { readonly logletId: LogletId; readonly object: DataObject }[],
 ): Promise<Inheritance | undefined> {
@@ -64,11 +64,17 @@ export async function writeInheritance(
     to: own.map(({ object }) => object.to).reduce(largest),
     objects: own.map(({ object }) => object.sha256.slice(0, INHERITED_DIGITS)),
   }));
-  const proposed = withDigest({ schemaVersion: 1, kind: 'inheritance', heir, source, loglets } as const);
+  const proposed = withDigest({
+    schemaVersion: 1,
+    kind: 'inheritance',
+    heir: restored,
+    source,
+    loglets,
+  } as const);
   let stored: InheritanceRecord | undefined;
-  for (const key of listRecordKeys(heir)) {
+  for (const key of listRecordKeys(restored)) {
     const { outcome } = await createObject(repository, key, encodeDocument(stored ?? proposed));
-    stored ??= outcome === 'created' ? proposed : await readRecord(repository, heir);
+    stored ??= outcome === 'created' ? proposed : await readRecord(repository, restored);
   }
   return stored && new Inheritance(stored);
 }

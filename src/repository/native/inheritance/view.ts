@@ -7,8 +7,10 @@ import { listWithInherited } from './listing.ts';
 import { listRecordKeys, readInheritance, toLocation, toPrefix } from './record.ts';
 
 /**
- * Returns a view in which inherited objects also appear among the objects of their heir, for as long as they exist.
- * Writes and deletions affect only the heir's own objects. An own object hides the inherited one with its name, so a
+ * Returns a view in which inherited objects also appear among the objects of the restored loglet, for as long as they
+ * exist. Writes and deletions affect only that loglet's own objects.
+ *
+ * An own object hides the inherited one with its name, so a
  * backup can replace a damaged one as usual.
  */
 export function withInheritance(stored: Repository): Repository {
@@ -16,10 +18,10 @@ export function withInheritance(stored: Repository): Repository {
   const inheritances: Inheritances = {
     stored,
     // The absence of a record is not cached, because a restore may write it at any time.
-    async find(heir) {
-      if (!mayBeRestored(heir.logletId)) return undefined;
-      const found = known.get(toPrefix(heir)) ?? (await readInheritance(stored, heir));
-      if (found !== undefined) known.set(toPrefix(heir), found);
+    async find(restored) {
+      if (!mayBeRestored(restored.logletId)) return undefined;
+      const found = known.get(toPrefix(restored)) ?? (await readInheritance(stored, restored));
+      if (found !== undefined) known.set(toPrefix(restored), found);
       return found;
     },
   };
@@ -29,8 +31,8 @@ export function withInheritance(stored: Repository): Repository {
   ): Promise<T | undefined> => {
     const own = await read(key);
     if (own !== undefined) return own;
-    const heir = toLocation(key);
-    const inherited = heir && toInheritedKey(await inheritances.find(heir), key);
+    const restored = toLocation(key);
+    const inherited = restored && toInheritedKey(await inheritances.find(restored), key);
     return inherited === undefined ? undefined : await readThrough(inherited, read);
   };
   return withMethods(stored, {
@@ -63,11 +65,11 @@ function lockInherited(locks: Locks, inheritances: Inheritances): Locks {
       // The loop also visits the keys that it adds.
       const all = new Set(keys);
       for (const key of all) {
-        const heir = toLocation(key);
-        if (heir === undefined) continue;
-        if (!found.has(toPrefix(heir))) found.set(toPrefix(heir), await inheritances.find(heir));
-        const inherited = toInheritedKey(found.get(toPrefix(heir)), key);
-        if (inherited !== undefined) for (const one of [inherited, ...listRecordKeys(heir)]) all.add(one);
+        const restored = toLocation(key);
+        if (restored === undefined) continue;
+        if (!found.has(toPrefix(restored))) found.set(toPrefix(restored), await inheritances.find(restored));
+        const inherited = toInheritedKey(found.get(toPrefix(restored)), key);
+        if (inherited !== undefined) for (const one of [inherited, ...listRecordKeys(restored)]) all.add(one);
       }
       await locks.extend([...all]);
     },

@@ -52,7 +52,8 @@ export async function findClaimed(
   const logIds = new Set(located.map(({ location }) => location.logId));
   const pruned = new Set(located.map(({ location }) => location.clusterId));
   for (const inheritance of await listInheritances(repository, logIds))
-    if (expiring.size > 0 || !pruned.has(inheritance.heir.clusterId)) await claims.addInherited(inheritance);
+    if (expiring.size > 0 || !pruned.has(inheritance.restored.clusterId))
+      await claims.addInherited(inheritance);
   const restored = located.map(({ location }) => location).filter(({ logletId }) => mayBeRestored(logletId));
   for (const [clusterId, loglets] of grouped(restored, (location) => location.clusterId))
     await claims.addBorrowed(clusterId, new Set(loglets.map(({ logId }) => logId)));
@@ -82,13 +83,13 @@ class Claims {
   }
 
   async addInherited(inheritance: Inheritance): Promise<void> {
-    const { clusterId: by, logId } = inheritance.heir;
+    const { clusterId: by, logId } = inheritance.restored;
     await this.#passOn(inheritance, { by, from: await this.#findStart(by, logId), to: MAX_POSITION });
   }
 
   /** Adds the entries that the source of a restored cluster can read only from that cluster's objects. */
-  async addBorrowed(heir: ClusterId, logIds: ReadonlySet<LogId>): Promise<void> {
-    const origin = await readOrigin(this.#repository, heir);
+  async addBorrowed(restored: ClusterId, logIds: ReadonlySet<LogId>): Promise<void> {
+    const origin = await readOrigin(this.#repository, restored);
     if (origin === undefined || this.#expiring.has(origin.source)) return;
     const { source: by, point } = origin;
     // The catalogue could hide the loss of an object.
@@ -113,10 +114,10 @@ class Claims {
     if (inheritance !== undefined) await this.#passOn(inheritance, claim);
   }
 
-  async #passOn({ heir, source, loglets }: Inheritance, claim: Claim): Promise<void> {
+  async #passOn({ restored, source, loglets }: Inheritance, claim: Claim): Promise<void> {
     for (const { logletId, from, to } of loglets) {
       const part = { by: claim.by, from: largest(from, claim.from), to: smallest(to, claim.to) };
-      await this.#add({ clusterId: source, logId: heir.logId, logletId }, part);
+      await this.#add({ clusterId: source, logId: restored.logId, logletId }, part);
     }
   }
 

@@ -68,7 +68,7 @@ export class Resolver {
   readonly #unreadable = new Map<string, ObjectProblem>();
   readonly #manifests = new Map<string, readonly DataObject[]>();
   readonly #logs = new Recent<string, DataIndex>(Infinity);
-  readonly #heirs = new Recent<LogletId, RestoredSpan[]>(Infinity);
+  readonly #restoredSpans = new Recent<LogletId, RestoredSpan[]>(Infinity);
   readonly #proofs = new Recent<LogletId, SnapshotRef | 'restored' | undefined>(Infinity);
   readonly #restores = new Recent<void, Origin[]>(1);
   readonly #batched = new Recent<void, readonly LogletSpan[]>(1);
@@ -131,9 +131,9 @@ export class Resolver {
     const proof = mayDiffer ? undefined : await this.#proveFixed(need);
     const unproven = cover.pieces.length;
     if (proof !== undefined) await this.#addCurrent(cover, own, setAside);
-    for (const heir of cover.isComplete ? [] : await this.#listHeirs(need))
-      if (proof !== undefined || heir.cutId === this.#options.cutId)
-        cover.add(heir.holder, await this.#listUsable(heir.holder), heir);
+    for (const restored of cover.isComplete ? [] : await this.#listRestoredSpans(need))
+      if (proof !== undefined || restored.cutId === this.#options.cutId)
+        cover.add(restored.holder, await this.#listUsable(restored.holder), restored);
     const usesProof = proof !== 'restored' && cover.pieces.length > unproven;
 
     const unusable = need.manifest ? lost : this.#listUnreadable(index, own);
@@ -291,12 +291,14 @@ export class Resolver {
     return all.filter((span) => span.logletId === logletId && (span.setAside ?? 0) === setAside);
   }
 
-  async #listHeirs(loglet: LogletRef): Promise<RestoredSpan[]> {
+  async #listRestoredSpans(loglet: LogletRef): Promise<RestoredSpan[]> {
     if (this.#options.isOwnOnly) return [];
     const { repository, clusterId } = this.archive;
     const all = await this.#restores.get(undefined, () => listRecordedRestores(repository));
     const restores = all.filter(({ source }) => source === clusterId);
-    return await this.#heirs.get(loglet.logletId, () => listRestoredSpans(repository, restores, loglet));
+    return await this.#restoredSpans.get(loglet.logletId, () =>
+      listRestoredSpans(repository, restores, loglet),
+    );
   }
 
   /** A moment names no objects, but the manifest that a restore has written names the inherited ones. */

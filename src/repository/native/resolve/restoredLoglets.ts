@@ -133,9 +133,9 @@ export async function listInheritances(
 /** A record sorts first among the keys of its loglet, so one key shows whether there is any. */
 export async function findInheritance(stored: Repository, prefix: string): Promise<Inheritance | undefined> {
   for await (const key of stored.list(prefix, { before: endOfPrefix(prefix) })) {
-    const heir = isRecordKey(key) ? toLocation(key) : undefined;
-    if (heir === undefined) return undefined;
-    const inheritance = await readInheritance(stored, heir);
+    const restored = isRecordKey(key) ? toLocation(key) : undefined;
+    if (restored === undefined) return undefined;
+    const inheritance = await readInheritance(stored, restored);
     if (inheritance !== undefined) return inheritance;
     throw new PortError('corrupt', {
       subject: `read ${key}`,

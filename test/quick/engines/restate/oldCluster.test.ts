@@ -84,7 +84,7 @@ test('an early watch saves the wait for a quiet archive, and never vouches for a
   expect((await search(FINGERPRINT, quiet)).signs).toMatchObject([{ sign: 'archive' }]);
 });
 
-test('finds the successor of the configured cluster, and lets the operator accept that it runs', async () => {
+test('finds the replacement of the configured cluster, and lets the operator accept that it runs', async () => {
   const { state, search, repository } = await setUp();
   const source = { fingerprint: '5', at: 1 };
   await writeOrigin(repository, { fingerprint: OLD, replaces: '5', source, restoredAt: 2 });

@@ -6,7 +6,7 @@ import {
   verifyBranch,
 } from '../../../../src/engines/restate/backup/branches.ts';
 import { requireBackups } from '../../../../src/engines/restate/connection.ts';
-import { findCompetitors } from '../../../../src/engines/restate/moments/lineage/replacement.ts';
+import { findOtherCandidates } from '../../../../src/engines/restate/moments/lineage/replacement.ts';
 import { CutFinder } from '../../../../src/engines/restate/standby/cutFinder.ts';
 import { previewPromotion } from '../../../../src/engines/restate/standby/observe.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
@@ -165,9 +165,9 @@ test('a cluster with later data and a damaged origin competes with the configure
   const world = createWorld();
   const connection = await replaceCluster(world);
   const { fingerprint } = world.truth.line;
-  expect(await findCompetitors(connection)).toEqual([]);
+  expect(await findOtherCandidates(connection)).toEqual([]);
   await world.repository.put(`restate-bases/${fingerprint}/origin.json`, Buffer.from('damaged'));
-  expect(await findCompetitors(connection)).toMatchObject([{ fingerprint: String(fingerprint) }]);
+  expect(await findOtherCandidates(connection)).toMatchObject([{ fingerprint: String(fingerprint) }]);
 });
 
 test('a prune with a stale key does not delete the chunks that an untrusted base shares', async () => {

@@ -59,7 +59,7 @@ function asWorkers(cluster: RestateCluster): RestateCluster {
   return { ...cluster, observe };
 }
 
-async function withRestoredSuccessor(): Promise<SetBackups> {
+async function withReplacement(): Promise<SetBackups> {
   const backups = await backUpLab();
   const source = { fingerprint: String(FINGERPRINT), at: BACKED_UP_AT };
   const origin = {
@@ -172,7 +172,7 @@ describe('assess does not report a total loss', () => {
   });
 
   test('if the cluster was restored, and only this configuration is out of date', async () => {
-    const { codes, text } = await assess(await depsFor(provisioned(), await withRestoredSuccessor()));
+    const { codes, text } = await assess(await depsFor(provisioned(), await withReplacement()));
     expect(codes).not.toContain('CLUSTER_LOST');
     expect(text).toContain(`set \`cluster.fingerprint\` to "${NEW_FINGERPRINT}"`);
   });
@@ -347,7 +347,7 @@ describe('empty-nodes', () => {
     ['a cluster with another name', () => depsFor(provisioned({ name: 'other' }))],
     [
       'a cluster that was restored from this one',
-      async () => depsFor(provisioned(), await withRestoredSuccessor()),
+      async () => depsFor(provisioned(), await withReplacement()),
     ],
     [
       'if the repository has no data',

@@ -73,7 +73,7 @@ async function prune(world: TestCluster, keepFrom = Infinity) {
   return plans;
 }
 
-test('latest follows the successors through repeated losses, whatever their clocks say', async () => {
+test('latest follows the replacements through repeated losses, whatever their clocks say', async () => {
   const { second } = await twoClusters();
   await takePoint(second, 'second');
   const third = await restore(second, 3);
@@ -99,7 +99,7 @@ test('a restored cluster inherits the stored retention, and changes only its own
   expect(await follow(first)).toMatchObject({ keepMs: 7 * DAY_MS });
 });
 
-test('latest is refused if a successor has later entries but no point, and an id lists them', async () => {
+test('latest is refused if a replacement has later entries but no point, and an id lists them', async () => {
   const { second, point } = await twoClusters();
   await backupData(open(second), [LOG]);
   expect(await find(second)).toMatchObject({ point: { id: point.id }, leftBehind: [] });
@@ -110,7 +110,7 @@ test('latest is refused if a successor has later entries but no point, and an id
   ]);
 });
 
-test('finds a successor that an earlier release restored without recording it', async () => {
+test('finds a replacement that an earlier release restored without recording it', async () => {
   const { second } = await twoClusters();
   await backUp(second, 'second');
   for (const key of await listOriginKeys(second)) await second.repository.delete(key);
@@ -172,19 +172,19 @@ test.each([takePoint, backUp])(
   },
 );
 
-test('init selects a successor once it has saved its configuration', async () => {
+test('init selects a replacement once it has saved its configuration', async () => {
   const { second } = await twoClusters();
   const backups = new SetBackups({ repository: second.repository, clock: second.clock, writtenBy: 'a test' });
   expect(await listClusters(backups)).toMatchObject([{ id: idOf(1) }]);
   await takePoint(second, 'second');
   expect(await listClusters(backups)).toMatchObject([{ id: idOf(2) }]);
   expect(await listClusters(backups, idOf(1))).toMatchObject([
-    { id: idOf(1), successor: idOf(2) },
+    { id: idOf(1), replacement: idOf(2) },
     { id: idOf(2) },
   ]);
 });
 
-test('a replaced cluster expires only after the retention, and once its successor has an intact point', async () => {
+test('a replaced cluster expires only after the retention, and once its replacement has an intact point', async () => {
   const { second, point } = await twoClusters();
   const { repository } = second;
   const listData = (number: number) => toArray(repository.list(allDataPrefix(idOf(number))));

@@ -466,12 +466,12 @@ describe('if the record of the last restore cannot be read', () => {
 
   test.each(ACCIDENTS)('because it is %s, the earlier configuration needs a consent', async (_, spoil) => {
     const { site, original, time } = await restoreOnce(spoil);
-    const successor = site.configured;
+    const replacement = site.configured;
     site.lose();
     site.configured = original;
-    await expectDoubt(site, 'latest', `--from ${successor}`);
+    await expectDoubt(site, 'latest', `--from ${replacement}`);
     await expectNoDoubt(site, time);
-    expect(await site.restore('latest', { from: successor })).toBe('an');
+    expect(await site.restore('latest', { from: replacement })).toBe('an');
   });
 
   test.each(ACCIDENTS)('because it is %s, the next backup writes it again', async (state, spoil) => {

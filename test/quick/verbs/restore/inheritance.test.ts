@@ -71,7 +71,7 @@ test('a second total loss before anything is copied loses no archived entry', as
   expect(await site.restore()).toBe('abcdefgX');
 });
 
-test('inherited objects are deleted once the heir has trimmed them', async () => {
+test('inherited objects are deleted once the restored cluster has trimmed them', async () => {
   const site = await restoredSite();
   await site.archive('X');
   const before = await site.listObjects(CLUSTER_ID);
@@ -152,8 +152,8 @@ test('lists the objects of two clusters that have inherited from each other', as
   const { repository } = site.world;
   const [own] = await site.listObjects();
   const { logId, logletId } = toLocation(own);
-  const heir = { clusterId: CLUSTER_ID, logId, logletId: logletId.replace(/^.{10}/, '7ZZZZZZZZZ') };
-  await writeInheritance(repository, heir, site.configured, [{ logletId, object: objectOfKey(own) }]);
+  const target = { clusterId: CLUSTER_ID, logId, logletId: logletId.replace(/^.{10}/, '7ZZZZZZZZZ') };
+  await writeInheritance(repository, target, site.configured, [{ logletId, object: objectOfKey(own) }]);
   const keys = await toArray(withInheritance(repository).list(`clusters/${CLUSTER_ID}/data/`));
-  expect(keys).toContain(own.replace(site.configured, CLUSTER_ID).replace(logletId, heir.logletId));
+  expect(keys).toContain(own.replace(site.configured, CLUSTER_ID).replace(logletId, target.logletId));
 });

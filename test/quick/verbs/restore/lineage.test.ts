@@ -162,14 +162,14 @@ test('a restore never reuses the id of a cluster whose folders were deleted', as
   await site.restore();
   await site.archive('n');
   await site.compact();
-  const successor = site.configured;
+  const replacement = site.configured;
   const { repository } = site.world;
   for (const key of await toArray(repository.list('')))
     if (key.includes(original) && !key.endsWith('.entries')) await repository.delete(key);
   site.lose();
   site.configured = original;
   expect(await site.restore()).toBe('abn');
-  expect([original, successor]).not.toContain(site.configured);
+  expect([original, replacement]).not.toContain(site.configured);
 });
 
 test('a restore with read-only access is recorded by the first backup', async () => {

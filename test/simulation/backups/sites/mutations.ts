@@ -59,8 +59,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   },
   mutation(
     'a rehearsal prunes the clusters before production',
-    'else if (contender !== undefined)',
-    'else if (contender === id)',
+    'else if (candidate !== undefined)',
+    'else if (candidate === id)',
   ),
   mutation('a replaced cluster reports nothing', 'replacement ? [reportReplacement(replacement)] : []', '[]'),
   mutation(
@@ -90,7 +90,11 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'if (!isKnown && (await isRecreated(this.#deps.cluster, chain))) return false;',
     '',
   ),
-  mutation('a cluster with a new id hides the loss of its namesake', '...recorded, ...lost]', '...recorded]'),
+  mutation(
+    'a cluster with a new id hides the loss of one with its name',
+    '...recorded, ...lost]',
+    '...recorded]',
+  ),
   mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
   ...[
     ['a prune deletes inherited objects', 'plan.deleted.filter((key) => !claimed.has(key))', 'plan.deleted'],
@@ -102,7 +106,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     ['the restore succeeds with an incomplete copy', 'if (uncopied.length > 0)', 'if (false)'],
     ['a copy cannot skip a gap', '(descriptor.restored !== undefined && close !== undefined)', 'false'],
     [
-      'an heir ignores the parts of a damaged object',
+      'a restored cluster ignores the parts of a damaged object',
       'await listHolders(this.#archive.repository, loglet, object)',
       '[loglet]',
     ],

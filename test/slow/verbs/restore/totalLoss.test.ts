@@ -205,7 +205,7 @@ test('a server that has kept its data never takes a new id', async () => {
   expect(site.configured).toBe(CLUSTER_ID);
 });
 
-test('assess proposes no older moment if a successor has backed up later entries', async () => {
+test('assess proposes no older moment if a replacement has backed up later entries', async () => {
   const site = await RestoredSite.start();
   await site.archive('a');
   site.lose();
@@ -271,10 +271,10 @@ async function replaceArchivedCluster() {
   return { site, time };
 }
 
-/** The one data object of the replaced cluster is part of its successor's backups. */
+/** The one data object of the replaced cluster is part of its replacement's backups. */
 const INHERITED = expect.stringMatching(/\.entries$/);
 
-test("a replaced cluster's archive is pruned only when it has expired, and its successor has an intact moment", async () => {
+test("a replaced cluster's archive is pruned only when it has expired, and its replacement has an intact moment", async () => {
   const { site, time } = await replaceArchivedCluster();
   const { repository } = site.world;
   const keys = await site.listArchiveKeys(CLUSTER_ID);
@@ -313,7 +313,7 @@ test("a killed prune of a replaced cluster's archive is completed by the next on
   }
 });
 
-test("a replaced cluster's archive is kept while the successor's moment lacks a restored log", async () => {
+test("a replaced cluster's archive is kept while the replacement's moment lacks a restored log", async () => {
   const site = await RestoredSite.start();
   await site.log(SECOND).create({ clusterId: CLUSTER_ID });
   await site.log(SECOND).append(payloads('x'));

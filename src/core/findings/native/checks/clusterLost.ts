@@ -186,7 +186,7 @@ export function reportPredecessor(backup: {
 }
 
 /** Like `reportPredecessor`, for earlier clusters whose backups `latest` would not select. */
-export function reportLostNamesakes(lost: readonly { readonly description: string }[]): Finding[] {
+export function reportLostWithSameName(lost: readonly { readonly description: string }[]): Finding[] {
   return lost.map(({ description }) => ({
     code: 'RESTORE_AVAILABLE',
     message:

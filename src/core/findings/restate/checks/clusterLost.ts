@@ -42,7 +42,8 @@ export function withRemains(
   backedUp: StoredCluster & { readonly isConfigured: boolean },
 ): Finding[] {
   const kind = judgeRemains(remains);
-  if (kind === undefined) return reportSuccessor(remains) ?? explainOtherCluster(findings, remains, backedUp);
+  if (kind === undefined)
+    return reportReplacedCluster(remains) ?? explainOtherCluster(findings, remains, backedUp);
   const occupied = remains.nodes.filter(holdsData);
   const isRestorable = backedUp.dataUntil !== undefined;
   const restore = occupied.length > 0 ? nextCommand('empty-nodes') : nextCommand('restore', '--to', 'latest');
@@ -111,12 +112,12 @@ function describeLoss(kind: LossKind, { nodes, shortLogs }: Remains): string {
  * If the nodes belong to the cluster that was restored from the configured one, this replaces all other
  * findings. Their remedies would treat the restored nodes as intruders.
  */
-function reportSuccessor({ nodes, successor }: Remains): Finding[] | undefined {
-  if (successor !== undefined) {
+function reportReplacedCluster({ nodes, replacement }: Remains): Finding[] | undefined {
+  if (replacement !== undefined) {
     const serverIds = nodes.filter(holdsData).map(({ name }) => name);
     const message =
       `A restore has replaced this cluster, and ${listed(serverIds)} may hold the data of the restored one. ` +
-      `Set \`cluster.fingerprint\` to "${successor}", and assess again. Do not empty the nodes before that.`;
+      `Set \`cluster.fingerprint\` to "${replacement}", and assess again. Do not empty the nodes before that.`;
     return [{ code: 'CLUSTER_REPLACED', serverIds, message }];
   }
   const restored = nodes.filter(({ other }) => other?.restoredAt !== undefined);

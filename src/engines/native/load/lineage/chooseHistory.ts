@@ -4,9 +4,9 @@ import type { Destination, HistoryObservation, ObservedCluster } from '../../../
 import {
   chooseHistory,
   findConfigured,
-  listNamesakes,
   listToMeasure,
   listWithBackups,
+  listWithSameName,
 } from '../../../../core/lineage/history.ts';
 import { listOf } from '../../../../core/text.ts';
 import { findFirstBackupTime } from '../../../../repository/identity.ts';
@@ -43,7 +43,7 @@ export async function observeHistories(
   const restored = lineage.listRestores().map(({ clusterId }) => clusterId);
   const stored = [...withCuts, ...restored];
   const own = listOf(destination.clusterId, destination.formerId);
-  const family = own.filter((id) => stored.includes(id)).flatMap((id) => lineage.listFamily(id));
+  const connected = own.filter((id) => stored.includes(id)).flatMap((id) => lineage.listConnected(id));
   const clusters = new Map<ClusterId, ObservedCluster>();
   const ids = new Set([...stored, ...own]);
   for (const id of ids) {
@@ -53,7 +53,7 @@ export async function observeHistories(
       clusters.set(id, { ...(await observeCuts(points, id, own.includes(id))), name });
     };
     // Unrelated clusters may share the repository, with permissions of their own.
-    await (family.length === 0 || family.includes(id) ? observe() : ignorePortError(observe, 'denied'));
+    await (connected.length === 0 || connected.includes(id) ? observe() : ignorePortError(observe, 'denied'));
   }
   const observed = { reader, destination, lineage, clusters };
   const toMeasure = listToMeasure(observed);
@@ -62,7 +62,7 @@ export async function observeHistories(
   const clusterId = findConfigured(observed);
   if (clusterId === undefined || restored.includes(clusterId)) return observed;
   const location = { repository, clusterId };
-  if (listNamesakes(observed).every((id) => id === clusterId) || (await isNewStart(location)))
+  if (listWithSameName(observed).every((id) => id === clusterId) || (await isNewStart(location)))
     return observed;
   return { ...observed, unlinked: { clusterId, firstBackupAt: await findFirstBackupTime(location) } };
 }

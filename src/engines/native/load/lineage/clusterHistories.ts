@@ -84,13 +84,13 @@ export class ClusterHistories {
   }
 
   /** Selects the clusters whose backups may be the current history. */
-  async filterContenders(clusters: readonly ClusterId[]): Promise<ClusterId[]> {
+  async filterCandidates(clusters: readonly ClusterId[]): Promise<ClusterId[]> {
     const { lineage } = this;
     const disputed = clusters.filter(
-      (id) => lineage.listReplacements(id).length > 0 || lineage.findRestore(id)?.isFinished === false,
+      (id) => lineage.listDirectReplacements(id).length > 0 || lineage.findRestore(id)?.isFinished === false,
     );
-    const progress = await this.listProgress(lineage.withSuccessors(disputed));
-    return lineage.filterContenders(clusters, new Map(progress.map((one) => [one.clusterId, one])));
+    const progress = await this.listProgress(lineage.withReplacements(disputed));
+    return lineage.filterCandidates(clusters, new Map(progress.map((one) => [one.clusterId, one])));
   }
 
   async describeAll(clusters: readonly ClusterId[]): Promise<DescribedCluster[]> {
@@ -101,7 +101,9 @@ export class ClusterHistories {
     const name = (await this.findName(clusterId)) ?? 'a cluster of unknown name';
     const { lastAt, entries } = await this.measure(clusterId);
     const restore = this.lineage.findRestore(clusterId);
-    const replacement = this.lineage.listReplacements(clusterId).findLast(({ intent }) => intent.isFinished);
+    const replacement = this.lineage
+      .listDirectReplacements(clusterId)
+      .findLast(({ intent }) => intent.isFinished);
     const then = replacement?.replaces.find((one) => one.clusterId === clusterId)?.entries;
     const isRoleUnknown = restore !== undefined && restore.intent.isFinished === undefined;
     const countSince = (before: bigint): string => plural(largest(0n, entries - before), 'entry');

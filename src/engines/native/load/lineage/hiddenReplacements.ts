@@ -27,7 +27,7 @@ interface RestorableCut {
  * Lists the clusters that have replaced this one, if the untrusted records of their restores are true. Clusters
  * with keys of their own may share the repository, so an untrusted name alone says nothing.
  */
-export async function listUntrustedSuccessors(
+export async function listUntrustedReplacements(
   { repository, clusterId }: ArchiveLocation,
   trusted: readonly Restore[],
   cut?: RestorableCut,
@@ -53,9 +53,9 @@ export async function listUntrustedSuccessors(
     }
   }
   const lineage = new ClusterLineage([...trusted, ...claimed]);
-  const known = new ClusterLineage(trusted).listSuccessors(clusterId);
+  const known = new ClusterLineage(trusted).listAllReplacements(clusterId);
   return lineage
-    .listSuccessors(clusterId)
+    .listAllReplacements(clusterId)
     .filter((id) => !known.includes(id))
     .map((id) => ({ clusterId: id, restoredFrom: lineage.findRestore(id)?.point.id }));
 }
@@ -74,21 +74,21 @@ async function hasRestoredLoglet(
 
 /**
  * Lists the backups of the clusters that were restored, but whose origin cannot be read. The key of a record shows
- * such a restore. If the records are gone too, the id of a namesake's first loglet does.
+ * such a restore. If the records are gone too, the first loglet's id shows it, in a cluster with the same name.
  */
 export async function listLostLinks(
   { repository, clusterId }: ArchiveLocation,
   restores: readonly Restore[],
-  { namesakes, cut }: { readonly namesakes: readonly ClusterId[]; readonly cut: RestorableCut },
+  { sameNamed, cut }: { readonly sameNamed: readonly ClusterId[]; readonly cut: RestorableCut },
 ): Promise<UnusableCuts[]> {
   const known = new Set([
-    ...new ClusterLineage(restores).listFamily(clusterId),
+    ...new ClusterLineage(restores).listConnected(clusterId),
     ...restores.flatMap((restore) => [restore.clusterId, restore.source]),
   ]);
   const refs = await ignorePortError(() => unlessSigned(listRecords(repository)), 'denied');
   const records = grouped(refs ?? [], (ref) => ref.clusterId);
   const found: UnusableCuts[][] = [];
-  for (const id of new Set([...records.keys(), ...namesakes])) {
+  for (const id of new Set([...records.keys(), ...sameNamed])) {
     const location = { repository, clusterId: id };
     const kind = records.get(id)?.[0]?.kind;
     if (
@@ -97,7 +97,7 @@ export async function listLostLinks(
     )
       continue;
     const cuts = (await ignorePortError(() => listUnlinked(location), 'denied')) ?? [];
-    // A successor may have backed up entries without any cut, which matters only to `latest`.
+    // A replacement may have backed up entries without any cut, which matters only to `latest`.
     found.push(
       cuts.length > 0 ? cuts : [{ cause: 'unlinked', clusterId: id, from: Infinity, until: Infinity }],
     );

@@ -1,4 +1,4 @@
-import { isNewCluster, listLostNamesakes } from '../../../../core/lineage/history.ts';
+import { isNewCluster, listLostWithSameName } from '../../../../core/lineage/history.ts';
 import { clustersIn, findFirstBackupTime } from '../../../../repository/identity.ts';
 import { unlessSigned } from '../../../../repository/signed/keyless.ts';
 import type { Cluster } from '../../cluster.ts';
@@ -6,7 +6,7 @@ import { observeHistories } from './chooseHistory.ts';
 import type { DescribedCluster } from './clusterHistories.ts';
 
 /** Describes the clusters that a running one may have been meant to continue. Throws `PortError`. */
-export async function describeLostNamesakes(cluster: Cluster): Promise<DescribedCluster[]> {
+export async function describeLostWithSameName(cluster: Cluster): Promise<DescribedCluster[]> {
   const { archive, clock, clusterId, name } = cluster;
   const now = clock.now();
   // This first test spares an established cluster the listing of the whole repository.
@@ -16,5 +16,5 @@ export async function describeLostNamesakes(cluster: Cluster): Promise<Described
   const histories = await observeHistories(archive.repository, { clusterId, name, isLost: true }, clusters);
   // An unfinished restore stands for the cluster before it, which is not the running one.
   if (histories.unlinked?.clusterId !== clusterId) return [];
-  return await histories.reader.describeAll(listLostNamesakes(histories, now));
+  return await histories.reader.describeAll(listLostWithSameName(histories, now));
 }

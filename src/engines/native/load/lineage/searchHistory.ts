@@ -20,8 +20,8 @@ export interface HistorySearch extends Pick<Search, 'searched'> {
   readonly newer?: IncompleteCut | undefined;
 }
 
-/** The result of following one line of restores. */
-interface Line extends Pick<HistorySearch, 'cut' | 'newer'> {
+/** The result of going back through the restores from one cluster. */
+interface Past extends Pick<HistorySearch, 'cut' | 'newer'> {
   /** The cluster that was in use at the requested time. The cut is its own, or the one that it was restored from. */
   readonly inUse: ClusterId;
 }
@@ -35,7 +35,7 @@ export async function searchHistory(
   const { points, lineage } = histories.reader;
   const searched = new Map<ClusterId, readonly UnusableCuts[]>();
 
-  const searchCluster = async (inUse: ClusterId): Promise<Line> => {
+  const searchCluster = async (inUse: ClusterId): Promise<Past> => {
     if (selector.kind === 'point') return { inUse, cut: await findNamed(points, inUse, selector.text) };
     const complete = await searchCuts(points, inUse, selector.at);
     const incomplete = await searchIncompleteCuts(points, inUse, complete.cut, selector.at);
@@ -43,7 +43,7 @@ export async function searchHistory(
     return { inUse, cut: complete.cut, newer: incomplete.cut };
   };
 
-  const follow = async (clusterId: ClusterId, later: readonly ClusterId[]): Promise<Line> => {
+  const follow = async (clusterId: ClusterId, later: readonly ClusterId[]): Promise<Past> => {
     const own = await searchCluster(clusterId);
     const restore = lineage.findRestore(clusterId);
     if (own.cut !== undefined || restore === undefined || later.includes(clusterId)) return own;
@@ -53,17 +53,17 @@ export async function searchHistory(
         ? selector.text === restore.point.id
         : restore.isFinished && selector.at >= Math.max(restore.restoredAt, restore.point.at);
     if (standsForPoint) return { ...own, cut: await findExactCut(points, restore.source, restore.point) };
-    const lines = await TaskPool.each(lineage.listLines(clusterId), 1, (id) =>
+    const pasts = await TaskPool.each(lineage.listPastClusters(clusterId), 1, (id) =>
       follow(id, [...later, clusterId]),
     );
-    const line = (await chooseLine(histories, lines, selector)) ?? own;
-    // The restore has passed over its rivals, but one may have been the only one in use.
-    for (const rival of selector.kind === 'point' ? [] : lineage.listRivals(clusterId)) {
-      const other = await follow(rival, [...later, clusterId]);
-      if (await hasEndedBefore(histories, line, other))
-        throw await ambiguous(histories, selector.text, [line.inUse, other.inUse]);
+    const past = (await choosePast(histories, pasts, selector)) ?? own;
+    // A cluster that the restore has passed over may have been the only one in use.
+    for (const passedOver of selector.kind === 'point' ? [] : lineage.listPassedOver(clusterId)) {
+      const other = await follow(passedOver, [...later, clusterId]);
+      if (await hasEndedBefore(histories, past, other))
+        throw await ambiguous(histories, selector.text, [past.inUse, other.inUse]);
     }
-    return { ...line, newer: own.newer ?? line.newer };
+    return { ...past, newer: own.newer ?? past.newer };
   };
 
   const { cut, newer } = await follow(history, []);
@@ -80,13 +80,13 @@ async function findNamed(
   return point?.engine === 'native' ? point : undefined;
 }
 
-/** Throws if two lines were in use at the time and differ, or if each has a point with the name. */
-async function chooseLine(
+/** Throws if two clusters were in use at the time and differ, or if each has a point with the name. */
+async function choosePast(
   histories: Histories,
-  lines: readonly Line[],
+  pasts: readonly Past[],
   selector: Selector,
-): Promise<Line | undefined> {
-  const [a, b] = lines
+): Promise<Past | undefined> {
+  const [a, b] = pasts
     .filter(findCut)
     .sort((one, other) => findActiveAt(histories, one) - findActiveAt(histories, other));
   if (a === undefined || b === undefined || findCut(a)?.id === findCut(b)?.id) return a;
@@ -96,19 +96,19 @@ async function chooseLine(
   throw await ambiguous(
     histories,
     selector.text,
-    lines.map(({ inUse }) => inUse),
+    pasts.map(({ inUse }) => inUse),
   );
 }
 
-const findCut = ({ cut, newer }: Line): StoredCut | undefined => cut ?? newer;
+const findCut = ({ cut, newer }: Past): StoredCut | undefined => cut ?? newer;
 
-/** The last time, up to the requested one, at which a line is known to have been in use. */
-function findActiveAt({ reader }: Histories, { inUse, cut, newer }: Line): number {
+/** The last time, up to the requested one, at which the cluster is known to have been in use. */
+function findActiveAt({ reader }: Histories, { inUse, cut, newer }: Past): number {
   return Math.max(reader.lineage.findRestore(inUse)?.restoredAt ?? 0, cut?.at ?? 0, newer?.at ?? 0);
 }
 
 /** Whether `a` had recorded its last cut before `b` was in use with other entries. */
-async function hasEndedBefore(histories: Histories, a: Line, b: Line): Promise<boolean> {
+async function hasEndedBefore(histories: Histories, a: Past, b: Past): Promise<boolean> {
   if (findCut(a) === undefined || findCut(b) === undefined || hasSameEntries(histories, a, b)) return false;
   const lastAt = await findLastCutTime({
     repository: histories.reader.points.repository,
@@ -118,8 +118,8 @@ async function hasEndedBefore(histories: Histories, a: Line, b: Line): Promise<b
 }
 
 /** Equal ends show equal entries only if the same cluster has appended the last of them. */
-function hasSameEntries({ reader: { lineage } }: Histories, ...lines: [Line, Line]): boolean {
-  const [a, b] = lines.map(findCut);
+function hasSameEntries({ reader: { lineage } }: Histories, ...pasts: [Past, Past]): boolean {
+  const [a, b] = pasts.map(findCut);
   if (a === undefined || b === undefined) return false;
   const findWriter = ({ cluster, logs }: StoredCut): ClusterId | undefined => {
     const clusters = new Set([cluster.id]);

@@ -10,7 +10,7 @@ import { cachedNodes } from '../../observe/identity.ts';
 
 /**
  * A configuration keeps naming a cluster after a restore or a promotion elsewhere has replaced it. Commands
- * that read backups follow the successor, and commands that act on the replaced cluster itself refuse.
+ * that read backups follow the replacement, and commands that act on the replaced cluster itself refuse.
  */
 
 /** Returns `undefined` without a repository or a configured fingerprint. */
@@ -25,17 +25,17 @@ async function readSuccession(connection: RestateConnection): Promise<Succession
 }
 
 /** Returns the connection as if its configuration named the current cluster. */
-export async function followSuccessor(connection: RestateConnection): Promise<RestateConnection> {
+export async function followReplacements(connection: RestateConnection): Promise<RestateConnection> {
   const { config, reporter } = connection;
   const succession = await readSuccession(connection);
   if (succession === undefined) return connection;
   const { current: fingerprint, rivals, competitors } = succession;
   const { backups } = requireBackups(connection);
-  for (const rival of new Set([...rivals, ...competitors]))
-    reporter.warn(await describeRivalry(backups, fingerprint, rival));
+  for (const other of new Set([...rivals, ...competitors]))
+    reporter.warn(await describeCandidates(backups, fingerprint, other));
   if (fingerprint === connection.fingerprint) return connection;
   reporter.warn(
-    `${describeSuccessor(connection, fingerprint)} ` +
+    `${describeReplacement(connection, fingerprint)} ` +
       `Using the backups of cluster ${await describeCluster(backups, fingerprint)}. ` +
       'If that cluster was only a rehearsal, choose a time before it began; `vlog-dr backups list` shows them.',
   );
@@ -43,28 +43,28 @@ export async function followSuccessor(connection: RestateConnection): Promise<Re
 }
 
 /** A cluster whose history a restore would leave out, although it may be production. */
-export interface Competitor {
+export interface OtherCandidate {
   readonly fingerprint: string;
   readonly problem: string;
 }
 
-export async function findCompetitors(connection: RestateConnection): Promise<Competitor[]> {
+export async function findOtherCandidates(connection: RestateConnection): Promise<OtherCandidate[]> {
   const { backups, fingerprint } = connection;
   if (backups === undefined || fingerprint === undefined) return [];
   const { current, competitors } = await findSuccession(backups, fingerprint);
   return await Promise.all(
     competitors.map(async (one) => ({
       fingerprint: String(one),
-      problem: await describeRivalry(backups, current, one),
+      problem: await describeCandidates(backups, current, one),
     })),
   );
 }
 
-async function describeRivalry(backups: SetBackups, used: bigint, rival: bigint): Promise<string> {
+async function describeCandidates(backups: SetBackups, used: bigint, other: bigint): Promise<string> {
   return (
     `Two histories compete. This command uses cluster ${await describeCluster(backups, used)}, ` +
-    `and none of the work of cluster ${await describeCluster(backups, rival)}. ` +
-    `If the latter is your production, set \`cluster.fingerprint\` to "${rival}".`
+    `and none of the work of cluster ${await describeCluster(backups, other)}. ` +
+    `If the latter is your production, set \`cluster.fingerprint\` to "${other}".`
   );
 }
 
@@ -78,17 +78,17 @@ export async function assertNotReplaced(
   if (succession.isPromoted || !onlyIfPromoted) throw clusterReplaced(connection, succession.current);
 }
 
-function clusterReplaced(connection: RestateConnection, successor: bigint): DrError {
+function clusterReplaced(connection: RestateConnection, replacement: bigint): DrError {
   return refusal('E_WRONG_CLUSTER', {
-    message: describeSuccessor(connection, successor),
+    message: describeReplacement(connection, replacement),
     hint:
-      `Use the configuration of cluster ${successor}. If this one lists its nodes, set ` +
-      `\`cluster.fingerprint\` to "${successor}". If that cluster is lost, start empty nodes and run ` +
+      `Use the configuration of cluster ${replacement}. If this one lists its nodes, set ` +
+      `\`cluster.fingerprint\` to "${replacement}". If that cluster is lost, start empty nodes and run ` +
       '`vlog-dr restore --to latest --from repository`.',
-    context: { successor: String(successor) },
+    context: { successor: String(replacement) },
   });
 }
 
-function describeSuccessor({ fingerprint, config }: RestateConnection, successor: bigint): string {
-  return `Cluster ${successor} has replaced cluster ${fingerprint}, which ${config.file} names.`;
+function describeReplacement({ fingerprint, config }: RestateConnection, replacement: bigint): string {
+  return `Cluster ${replacement} has replaced cluster ${fingerprint}, which ${config.file} names.`;
 }

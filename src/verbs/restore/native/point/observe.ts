@@ -92,7 +92,7 @@ export async function observeAndPlanPoint(
     logs: state.logs.map((log) => ({ ...log, problems: [] })),
     empty,
     isEarlier,
-    keepsReplacedId: chosen.isOfSuccessor === true && !empty.isLost,
+    keepsReplacedId: chosen.isOfReplacement === true && !empty.isLost,
     status,
     mayAbandon: request.abandon || unfinished?.damaged !== undefined,
     appendFirst: request.appendFirst,

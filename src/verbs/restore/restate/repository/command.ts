@@ -21,7 +21,7 @@ import { digestContent, observeTarget } from '../../../../engines/restate/load/t
 import { describeUnread } from '../../../../engines/restate/load/unread.ts';
 import { listUsedAddresses } from '../../../../engines/restate/load/usedAddresses.ts';
 import { listOwnLineage } from '../../../../engines/restate/moments/lineage/findBranch.ts';
-import { findCompetitors } from '../../../../engines/restate/moments/lineage/replacement.ts';
+import { findOtherCandidates } from '../../../../engines/restate/moments/lineage/replacement.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
@@ -87,7 +87,7 @@ export async function restoreFromRepository(
       sourceName: old.nodes?.clusterName,
       copy,
       life,
-      competitors: copy ? [] : await findCompetitors(connection),
+      otherCandidates: copy ? [] : await findOtherCandidates(connection),
       unread: await describeUnread(
         connection,
         String(current.fingerprint ?? cluster.id),

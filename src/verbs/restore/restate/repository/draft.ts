@@ -48,7 +48,7 @@ import {
 import { listOf } from '../../../../core/text.ts';
 import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
 import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
-import type { Competitor } from '../../../../engines/restate/moments/lineage/replacement.ts';
+import type { OtherCandidate } from '../../../../engines/restate/moments/lineage/replacement.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';
@@ -72,7 +72,7 @@ export const restoreClusterPlanSchema = z.strictObject({
   nearestProven: timeSchema.exactOptional(),
   point: z.strictObject({ id: pointIdSchema, name: pointNameSchema.exactOptional() }).exactOptional(),
   source: selectedSourceSchema,
-  /** The cluster that the new one replaces, if that is a successor of the configured cluster. */
+  /** The cluster that the new one replaces, if that is a replacement of the configured cluster. */
   replaces: z.string().exactOptional(),
   /** The clusters whose work is left out, although one of them may be production. */
   competitors: z.array(z.string()).exactOptional(),
@@ -133,7 +133,7 @@ export const restoreClusterResultSchema = plannedResult(restoreClusterPlanSchema
 
 interface Request {
   readonly cluster: RestoreClusterPlan['cluster'];
-  /** The configured cluster, or the last of its successors. */
+  /** The configured cluster, or the last of its replacements. */
   readonly current?: string | undefined;
   readonly plannedAt: number;
   readonly requestDigest?: string;
@@ -156,7 +156,7 @@ interface Request {
   readonly copy?: CopyMapping | undefined;
   /** The signs of life of the old clusters. A copy does not look for them. */
   readonly life?: { readonly signs: readonly ClusterSign[]; readonly marks: ArchiveMarks } | undefined;
-  readonly competitors?: readonly Competitor[];
+  readonly otherCandidates?: readonly OtherCandidate[];
   readonly unread?: readonly string[];
 }
 
@@ -187,15 +187,15 @@ export function draftRestoreCluster(
     current = request.cluster.id,
     sourceName = request.cluster.name,
   } = request;
-  // A successor that the operator lets run on is not replaced.
-  const replacesSuccessor =
+  // A replacement that the operator lets run on is not replaced.
+  const replacesLaterCluster =
     current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
-  const { subscriptions = [], replayedEdits = [], competitors = [], unread = [] } = request;
+  const { subscriptions = [], replayedEdits = [], otherCandidates = [], unread = [] } = request;
   const { producers } = request.ingestion ?? NO_PRODUCERS;
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const doubts = [
     ...running.doubts,
-    ...competitors.map(({ fingerprint, problem }) => ({
+    ...otherCandidates.map(({ fingerprint, problem }) => ({
       problem,
       need: encodeConsent({ kind: 'accept-running', subject: fingerprint }),
     })),
@@ -228,8 +228,8 @@ export function draftRestoreCluster(
     cluster: request.cluster,
     ...selected,
     ...(request.requestDigest !== undefined && { requestDigest: request.requestDigest }),
-    ...(replacesSuccessor && { replaces: current }),
-    ...(competitors.length > 0 && { competitors: competitors.map(({ fingerprint }) => fingerprint) }),
+    ...(replacesLaterCluster && { replaces: current }),
+    ...(otherCandidates.length > 0 && { competitors: otherCandidates.map(({ fingerprint }) => fingerprint) }),
     ...(unread.length > 0 && { unread }),
     verdict: isProven ? 'proven' : 'unproven',
     ...(target.destination !== undefined && { destination: target.destination }),

@@ -23,7 +23,7 @@ import {
   matchSelection,
   readServiceState,
 } from '../../../../engines/restate/history/serviceState.ts';
-import { listStretches } from '../../../../engines/restate/moments/lineage/currentBranch.ts';
+import { listCurrentBranches } from '../../../../engines/restate/moments/lineage/currentBranch.ts';
 import { findClusterAt } from '../../../../engines/restate/moments/lineage/findBranch.ts';
 import { resolveMomentFlag, resolveTimeFlag } from '../../../../engines/restate/moments/relativeTime.ts';
 import type { App } from '../../../app.ts';
@@ -122,7 +122,7 @@ async function nameRestoredCluster({ connection, view }: Live): Promise<RestateC
   const { config } = connection;
   const { fingerprint } = view.nodes;
   if (config.cluster.fingerprint !== undefined) return connection;
-  if ((await listStretches(connection, fingerprint)).length === 1) return connection;
+  if ((await listCurrentBranches(connection, fingerprint)).length === 1) return connection;
   return { ...connection, fingerprint, config: { ...config, cluster: { ...config.cluster, fingerprint } } };
 }
 
@@ -150,12 +150,12 @@ async function chooseMoment(
     '--to',
     to ?? formatTime(findFirstRegistration(criteria)),
   );
-  const stretches = await listStretches(connection, view.nodes.fingerprint);
-  if (!namesWriter(criteria) || stretches.length === 1 || wanted === 'latest') return wanted;
+  const branches = await listCurrentBranches(connection, view.nodes.fingerprint);
+  if (!namesWriter(criteria) || branches.length === 1 || wanted === 'latest') return wanted;
   const at = await resolveTimeFlag(connection, '--to', wanted);
   const owner = await findClusterAt(connection, at);
-  const passed = stretches.findLast(({ until }) => until < at);
-  const isCurrent = stretches.some(({ fingerprint, until }) => fingerprint === owner && at <= until);
+  const passed = branches.findLast(({ until }) => until < at);
+  const isCurrent = branches.some(({ fingerprint, until }) => fingerprint === owner && at <= until);
   if (isCurrent || passed === undefined) return wanted;
   connection.reporter.note(
     `A restore of the cluster has discarded ${formatTime(at)}, ` +

@@ -27,7 +27,7 @@ function plan(acceptRunning: readonly string[], sourceName = 'lab') {
       acceptUnproven: false,
       acceptRunning,
       requirements: { versions: [], features: [] },
-      competitors: [{ fingerprint: '8', problem: 'Two histories compete.' }],
+      otherCandidates: [{ fingerprint: '8', problem: 'Two histories compete.' }],
     },
   );
 }
