@@ -1,6 +1,6 @@
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
-import { attempt, isPortError, PortError } from '../core/errors.ts';
+import { attempt, PortError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
 import type { RestoreState } from '../core/restoreState.ts';
 import { restoreStateSchema } from '../core/restoreState.ts';
@@ -58,11 +58,6 @@ export async function updateRestoreState(
     subject: 'MetaStore',
     message: 'it does not store the state of the restore',
   });
-}
-
-/** Whether the MetaStore can hold the state of a restore. */
-export async function storesRestoreState(metaStore: MetaStore): Promise<boolean> {
-  return !isPortError(await attempt(() => metaStore.getRestore(), 'notFound'));
 }
 
 /** Clients have only the MetaStore's record. It costs one request. */

@@ -10,7 +10,7 @@ export function parseRecordJson(text: string): unknown {
 }
 
 /** Converts a list of positions to the JSON form of spans, and returns any other value unchanged. */
-export function upgradePositions(list: unknown): unknown {
+function upgradePositions(list: unknown): unknown {
   const isPosition = (one: unknown): one is string => typeof one === 'string' && /^\d{1,19}$/.test(one);
   if (!Array.isArray(list) || !list.every(isPosition)) return list;
   const spans = union(list.map((position) => spanAt(BigInt(position))));

@@ -1,4 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { once } from 'node:events';
+import { createServer, request as httpRequest } from 'node:http';
 import { expect, onTestFinished, test } from 'vitest';
 import { identityOf } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
@@ -22,17 +24,23 @@ async function serve(counts, intercept) {
   for (const chains of logs)
     for (const [at, chain] of chains.entries())
       await store.compareAndSet(chain.logId, chains[at - 1] && identityOf(chains[at - 1]), chain);
-  const addEarlierRoutes = ({ routes }) =>
-    routes.addHook('onRequest', async ({ url }, reply) => (url === BATCH ? intercept?.(reply) : undefined));
-  const local = { host: '127.0.0.1', port: 0, clock: realClock };
-  const server = await startMetaStoreServer({ ...local, store, addEarlierRoutes });
-  const client = new HttpMetaStore({ url: server.url });
+  const server = await startMetaStoreServer({ host: '127.0.0.1', port: 0, clock: realClock, store });
+  const proxy = createServer((incoming, response) => {
+    if (intercept && incoming.url === BATCH) return intercept(response);
+    const { method, headers, url } = incoming;
+    const forward = (reply) => reply.pipe(response.writeHead(reply.statusCode, reply.headers));
+    incoming.pipe(httpRequest(`${server.url}${url}`, { method, headers, agent: false }, forward));
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${proxy.address().port}`;
+  const client = new HttpMetaStore({ url });
   const paths = [];
-  const record = ({ request }) => request.origin === server.url && paths.push(request.path.split('?')[0]);
+  const record = ({ request }) => request.origin === url && paths.push(request.path.split('?')[0]);
   subscribe('undici:request:create', record);
   onTestFinished(async () => {
     unsubscribe('undici:request:create', record);
     await client.close();
+    proxy.close();
     await server.stop();
   });
   const read = ([first]) => toArray(client.history(first.logId, identityOf(first)));
@@ -59,15 +67,13 @@ test('a damaged history fails alone', async () => {
 });
 
 test.each([404, 403, 200])('uses the streams after an empty response with status %i', async (status) => {
-  const { logs, paths, read } = await serve([3, 4], (reply) => reply.code(status).send());
+  const { logs, paths, read } = await serve([3, 4], (reply) => reply.writeHead(status).end());
   for (const chains of logs) expect(await read(chains)).toStrictEqual(chains.slice(1));
   expect(paths).toEqual([BATCH, '/v1/logs/0/history', BATCH, '/v1/logs/1/history']);
 });
 
 test('ignores a response that refers to a missing segment', async () => {
   const body = { segments: [], chains: [{ ...aChain(), trimPoint: '0', segments: [0] }] };
-  const { logs, read } = await serve([3], (reply) =>
-    reply.send(`${JSON.stringify({ status: 200, body })}\n`),
-  );
+  const { logs, read } = await serve([3], (reply) => reply.end(`${JSON.stringify({ status: 200, body })}\n`));
   expect(await read(logs[0])).toStrictEqual(logs[0].slice(1));
 });

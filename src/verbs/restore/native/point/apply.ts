@@ -65,7 +65,7 @@ function toRestoring({ cluster, target = cluster, plan, point }: PointApply): Re
     source: point.cluster.id,
     point: { id: point.id, at: point.at },
     requested: plan.requested ?? point.id,
-    replaces: plan.replaces ?? [],
+    replaces: plan.replaces,
     servers: plan.servers,
     ...omitUndefined({ appendFirst: plan.appendFirst }),
     unexported: (plan.later ?? [])
@@ -88,13 +88,13 @@ function preparationSteps({
   logs,
   replaces,
 }: Draft<RestorePointPlan>): Steps<PointApply> {
-  const role = replaces?.length === 0 ? 'copy' : 'replacement';
+  const role = replaces.length === 0 ? 'copy' : 'replacement';
   return [
     logs[0] && checkStep(checkAccess, 'Check that the servers and the MetaStore accept changes.'),
     {
       name: 'record the restore',
       describe:
-        `Record that the cluster is being restored${replaces === undefined ? '' : ` as a ${role}`}. ` +
+        `Record that the cluster is being restored as a ${role}. ` +
         'Until it has finished, clients get E_RESTORING, and followers wait.',
       run: async (input: PointApply) => {
         await assertStillFree(input);
@@ -225,7 +225,7 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
         refillLogs(toRefill(input, goal), closed, ({ logId }, refill) => refill(logId));
       if (appendFirst) return await openAll((await attaches(input)) ? 'attach' : 'open');
       // The backups of a copy must not depend on production, which prunes without regard to them.
-      const isReplacement = input.plan.replaces?.length !== 0;
+      const isReplacement = input.plan.replaces.length !== 0;
       const [, inherits] = await together([openAll('open'), isReplacement && mayInherit(toRestoring(input))]);
       if (inherits) await inheritAll(toRefill(input, 'open'));
     },

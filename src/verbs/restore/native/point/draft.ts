@@ -85,10 +85,7 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
   const earlier = examineEarlierRun(observed, target.servers);
   const logs = observed.logs.map((held) => planLog(observed, held));
   const hasWork = earlier.isResumed || earlier.hasUncopied || logs.some(({ state }) => state !== 'there');
-  const obstacles = [
-    ...findObstacles(observed, target, earlier, logs),
-    ...findOutdatedServers(target.joining, target.clusterId),
-  ];
+  const obstacles = findObstacles(observed, target, earlier, logs);
   const losses = findLosses(observed, hasWork);
   const decision = decide(obstacles, losses, hasWork);
   const remarks = obstacles.length === 0 ? notes : [];
@@ -103,12 +100,12 @@ export function draftRestorePoint(observed: PointInput): Draft<RestorePointPlan>
     given: losses.given,
     assumptions: decision === 'apply' ? listAssumptions(observed, target) : [],
     repository: observed.repository,
+    replaces: observed.replaces,
     point: toPlannedPoint(point, observed.isArchived),
     ...omitUndefined({
       requested: observed.requested,
       requestedAt: observed.requestedAt,
       nextAt: observed.nextAt,
-      replaces: observed.replaces,
       incomplete: observed.incomplete,
       newer: observed.newer,
       unread: observed.unread,
@@ -222,7 +219,7 @@ function findObstacles(
 }
 
 function listAssumptions(observed: PointInput, { unheard }: Target): string[] {
-  const isCopy = observed.replaces?.length === 0;
+  const isCopy = observed.replaces.length === 0;
   return listOf(
     !isCopy && REPLACED_IS_UNUSED,
     NO_NEWER_DATA,
@@ -278,15 +275,6 @@ function deriveClusterId(former: ClusterId, pointId: string, stores: EmptyServer
   const processes = stores.map(({ storeId, incarnation }) => `${storeId} ${incarnation}`).sort();
   const digest = digestOf([former, pointId, processes]);
   return toClusterId(digest.replace(/^(.{8})(.{4})(.{3})(.{3})(.{12}).*$/, '$1-$2-4$3-8$4-$5'));
-}
-
-function findOutdatedServers(joining: EmptyServers['joining'], target: ClusterId): string[] {
-  return joining
-    .filter(({ clusterId, software }) => clusterId !== target && /^vlog-dr 0\.[0-5]\./.test(software))
-    .map(
-      ({ serverId, software }) =>
-        `${serverId} runs ${software}, which cannot take a new cluster id. Upgrade it first.`,
-    );
 }
 
 export function describeDamage(logId: LogId, spans: readonly Span[]): string {

@@ -23,7 +23,7 @@ import { findPlacementProblems } from '../../../../engines/native/load/placeRest
 import { findPointDamage } from '../../../../engines/native/load/pointDamage.ts';
 import { estimateTransferMs } from '../../../../engines/native/load/transferTime.ts';
 import { observePoint } from '../../../../engines/native/observe/observePoint.ts';
-import { readRestoreOfFormerId, storesRestoreState } from '../../../../log/restoreState.ts';
+import { readRestoreOfFormerId } from '../../../../log/restoreState.ts';
 import { openContentPasses } from '../../../../repository/checks/documents.ts';
 import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../../../repository/native/catalogue/store.ts';
@@ -102,7 +102,6 @@ export async function observeAndPlanPoint(
     notes: listOf(
       ...chosen.notes,
       isEarlier && asCopy && isFinalReplacement && TOO_LATE_FOR_COPY,
-      !(await storesRestoreState(cluster.metaStore)) && OLD_METASTORE,
       points.repository.signed?.lacksKey && NO_KEY,
     ),
     later: await countLaterEntries(repository, state),
@@ -156,10 +155,6 @@ async function assertCurrentId(cluster: Cluster): Promise<void> {
     hint: `Set \`cluster.id\` to ${restore.clusterId}, and run the command again.`,
   });
 }
-
-const OLD_METASTORE =
-  'The MetaStore server runs 0.6.0 or earlier, so clients cannot see that a restore is running. ' +
-  'Upgrade it, or keep the applications and the follower stopped until the restore has finished.';
 
 const NO_KEY =
   'This machine has no private key, so the repository learns of this restore only from the first backup of the restored cluster.';

@@ -1,19 +1,14 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { clusterId } from '../../../../core/ids.ts';
-import { listReplaced } from '../../../../core/lineage/history.ts';
-import type { ClusterProgress } from '../../../../core/lineage/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { exportLaterCommand } from '../../../../core/restoreState.ts';
 import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
-import { observeHistories } from '../../../../engines/native/load/lineage/chooseHistory.ts';
 import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner } from '../../../../plans/steps.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
-import type { Repository } from '../../../../repository/repository.ts';
 import type { NativePlanKind } from '../../../planTarget.ts';
 import { timingText } from '../timing.ts';
 import { applyRestorePoint, openPlannedCut, restoreSteps } from './apply.ts';
@@ -53,13 +48,12 @@ export const createRestorePointKind = (
     `bring back ${listed(unheard)} (with the original disks), and run \`${nextCommand('assess')}\`.`,
   exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
-  apply: async (saved, { cluster, journal, connectAs, adoptClusterId }) => {
+  apply: async (plan, { cluster, journal, connectAs, adoptClusterId }) => {
     const { repository } = requireArchive(cluster);
-    const { newClusterId } = saved;
+    const { newClusterId } = plan;
     const cut =
-      opened.get(saved.point.id) ?? (await openPlannedCut(withSharedBatches(repository), saved.point));
-    for (const key of saved.bypassed ?? []) cut.resolver.avoid(key);
-    const plan = { ...saved, replaces: saved.replaces ?? (await listReplacedByDefault(repository, saved)) };
+      opened.get(plan.point.id) ?? (await openPlannedCut(withSharedBatches(repository), plan.point));
+    for (const key of plan.bypassed ?? []) cut.resolver.avoid(key);
     const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
     const uncopied = await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
@@ -102,17 +96,3 @@ export const createRestorePointKind = (
 });
 
 export const restorePointKind: NativePlanKind<RestorePointPlan> = createRestorePointKind(new Map());
-
-/** A plan of 0.6.0 or earlier does not say what its restore replaces. */
-async function listReplacedByDefault(
-  repository: Repository,
-  plan: RestorePointPlan,
-): Promise<ClusterProgress[]> {
-  const destination = {
-    clusterId: plan.cluster.id,
-    name: plan.cluster.name,
-    isLost: plan.newClusterId !== undefined,
-  };
-  const histories = await observeHistories(repository, destination);
-  return await histories.reader.listProgress(listReplaced(histories, clusterId(plan.point.cluster.id)));
-}

@@ -69,8 +69,8 @@ export const restorePointPlanSchema = z.strictObject({
   ...timingShape,
   /** The value of `--to`, as the restore was first given it. */
   requested: z.string().exactOptional(),
-  /** The clusters that the restored one replaces. Empty for a copy, and absent in plans of 0.6.0 and earlier. */
-  replaces: z.array(progressSchema).exactOptional(),
+  /** The clusters that the restored one replaces. Empty for a copy. */
+  replaces: z.array(progressSchema),
   /** The logs are opened first, and their history is copied afterwards. */
   appendFirst: z.literal(true).exactOptional(),
   /** The objects that the plan has only listed, and the start of the last pass in which a follower read all objects. */

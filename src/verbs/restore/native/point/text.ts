@@ -67,8 +67,7 @@ export function restorePointText(plan: RestorePointPlan, { table }: Output): str
 }
 
 /** Says whether the restored cluster takes the place of another one. */
-export function roleText({ replaces, cluster, point }: RestorePointPlan): string | undefined {
-  if (replaces === undefined) return undefined;
+export function roleText({ replaces, cluster, point }: RestorePointPlan): string {
   if (replaces.length === 0)
     return `COPY: ${cluster.name} replaces no cluster. Its backups never change what ${point.cluster.name} restores or keeps.`;
   const clusters = replaces.map(({ clusterId, lastAt }) =>
