@@ -29,11 +29,9 @@ import { type ExportSummary, openExport } from '../../engines/native/observe/hel
 import { assertOneCluster } from '../../engines/native/observe/liveness.ts';
 import { currentRegister } from '../../engines/native/registers/currentRegister.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
-import { finishPlan, refuseByDecision } from '../../plans/flow.ts';
-import { endingText, titleOf } from '../../plans/text.ts';
+import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../app.ts';
-import type { NativePlanKind } from '../planTarget.ts';
-import { applyDismiss, type DismissPlan, dismissSteps, planDismiss } from './dismissal.ts';
+import { dismissKind, planDismiss } from './dismissal.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output
@@ -246,23 +244,3 @@ function formatLines(entries: readonly Entry[], withPositions: boolean): Buffer 
   }
   return text;
 }
-
-export const dismissKind: NativePlanKind<DismissPlan> = {
-  steps: dismissSteps,
-  text: (plan) =>
-    [
-      titleOf(plan, `log ${plan.logId}, dismiss entries that the log does not serve`),
-      ...plan.loglets.map((one) => `  ${holdingText(one)}`),
-      ...endingText(plan),
-    ].join('\n'),
-  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_FORK'),
-  apply: async (plan, { cluster, journal }) => {
-    await applyDismiss({ cluster, plan, journal });
-    const ids = plan.loglets.map((one) => one.logletId);
-    return {
-      results: { result: { dismissed: ids } },
-      text: `Log ${plan.logId} now records that the entries of ${ids.join(', ')} were dealt with.`,
-      exit: EXIT.done,
-    };
-  },
-};

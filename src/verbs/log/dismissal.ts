@@ -7,6 +7,7 @@ import {
   logletIdSchema,
   spanSchema,
 } from '../../core/codec/common.ts';
+import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError, NOTHING_CHANGED } from '../../core/errors.ts';
 import { findEntriesBeyondEnds } from '../../core/findings/native/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
@@ -15,6 +16,7 @@ import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
 import { exportCommand, holdingSchema, lostBeside } from '../../core/reconstruct/holdings.ts';
 import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
 import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
+import { holdingText } from '../../core/reconstruct/text.ts';
 import { listOf } from '../../core/text.ts';
 import { backupData } from '../../engines/native/backup/backupData.ts';
 import { type Cluster, requireArchive, requireRegister } from '../../engines/native/cluster.ts';
@@ -23,11 +25,13 @@ import { findDifferences } from '../../engines/native/observe/compareBackup.ts';
 import { toHolding } from '../../engines/native/observe/displacedEntries.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import { changeChain } from '../../engines/native/registers/currentRegister.ts';
+import { refuseByDecision } from '../../plans/flow.ts';
 import { type Draft, planHead } from '../../plans/plan.ts';
 import { applier, completePlan, type Procedure } from '../../plans/steps.ts';
+import { endingText, titleOf } from '../../plans/text.ts';
 import { unpackBatches, viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import type { Step } from '../../runs/step.ts';
-import type { Applying } from '../planTarget.ts';
+import type { Applying, NativePlanKind } from '../planTarget.ts';
 
 /** `log dismiss`: records that the entries of loglets outside the chain have been dealt with. */
 export const dismissPlanSchema = z.strictObject({
@@ -162,3 +166,23 @@ async function replaceBackup({ cluster, plan }: Applying<DismissPlan>): Promise<
 }
 
 export const applyDismiss = applier(dismissSteps);
+
+export const dismissKind: NativePlanKind<DismissPlan> = {
+  steps: dismissSteps,
+  text: (plan) =>
+    [
+      titleOf(plan, `log ${plan.logId}, dismiss entries that the log does not serve`),
+      ...plan.loglets.map((one) => `  ${holdingText(one)}`),
+      ...endingText(plan),
+    ].join('\n'),
+  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_FORK'),
+  apply: async (plan, { cluster, journal }) => {
+    await applyDismiss({ cluster, plan, journal });
+    const ids = plan.loglets.map((one) => one.logletId);
+    return {
+      results: { result: { dismissed: ids } },
+      text: `Log ${plan.logId} now records that the entries of ${ids.join(', ')} were dealt with.`,
+      exit: EXIT.done,
+    };
+  },
+};

@@ -1,9 +1,8 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
-import { inlineCommand, nextCommand } from '../../core/commandLine.ts';
+import { inlineCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import { hasConsent, missingFlags } from '../../core/consent.ts';
-import { EXIT } from '../../core/errorCatalogue.ts';
+import { hasConsent } from '../../core/consent.ts';
 import { causeOf, DrError } from '../../core/errors.ts';
 import { pausedSubscriptionSchema } from '../../core/restate/application/subscriptions.ts';
 import { lossSchema } from '../../core/restate/standby/standby.ts';
@@ -14,12 +13,10 @@ import {
   TO_KEEP_PRODUCTION,
 } from '../../core/restate/standby/standbyHealth.ts';
 import { listOf } from '../../core/text.ts';
-import { openStandby } from '../../engines/clusters/connection.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
 import { resumeRewound } from '../../engines/restate/load/subscriptions.ts';
-import { findFailingInvocations } from '../../engines/restate/observe/failingInvocations.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
 import type { Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
@@ -44,16 +41,13 @@ import {
   stopElections,
   stopProduction,
 } from '../../engines/restate/standby/stopProduction.ts';
-import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import type { Draft } from '../../plans/plan.ts';
-import { type Procedure, runProcedure } from '../../plans/steps.ts';
+import type { Procedure } from '../../plans/steps.ts';
 import { adoptFingerprint } from '../../runs/directory.ts';
 import type { Journal } from '../../runs/journal.ts';
 import { stepResult } from '../../runs/step.ts';
-import type { RestatePlanKind } from '../planTarget.ts';
-import { describeSign, findSwitchoverObstacles } from './plan.ts';
+import { describeSign, findSwitchoverObstacles } from './draft.ts';
 import { type Promoted, type PromotePlan, promotedSchema } from './schema.ts';
-import { describeArchiveAge, planText, promotedText, summarizeLoss } from './text.ts';
 
 interface Promoting extends Standby, PauseGuard {
   /** The command does not exit before this work has ended, even on an interrupt. */
@@ -76,7 +70,7 @@ const endsSchema = z.object({
  * elections, so that no leader fails an invocation for lack of its deployment. No step before `verify` copies
  * state.
  */
-function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> {
+export function promoteSteps(plan: Draft<PromotePlan>): Procedure<Promoting, Promoted> {
   const [loss, ends, tails] = [
     stepResult(lossSchema),
     stepResult(endsSchema),
@@ -273,46 +267,3 @@ async function assertPlanHolds(input: Promoting, isProductionStopped: boolean): 
       : `Plan again with ${inlineCommand(plan.command, ...flags)}.`,
   });
 }
-
-export const promoteKind: RestatePlanKind<PromotePlan> = {
-  steps: promoteSteps,
-  text: planText,
-  recap: (plan) => [summarizeLoss(plan.loss), ...describeArchiveAge(plan)],
-  // A command that can be pasted must not claim that a running production is fenced.
-  next: (plan, typed) =>
-    plan.decision === 'refuse' && hasConsent(plan.needs, 'production-fenced')
-      ? undefined
-      : nextByDecision(plan, typed),
-  wayWithoutLoss: (plan, { command }) => {
-    const missing = missingFlags(plan);
-    if (!hasConsent(missing, 'accept-loss') || hasConsent(missing, 'production-fenced')) return undefined;
-    return `resolve the problems above, so that the standby can apply the whole archive, and plan again: \`${command}\``;
-  },
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_STANDBY'),
-  apply: async (plan, { connection, journal, connectRestateTo: connectTo, command, startWatchdog }) => {
-    const done = await runProcedure(promoteSteps(plan), {
-      ...openStandby(connection),
-      plan,
-      journal,
-      connectTo,
-      startWatchdog,
-      signal: command.signal,
-      shield: (work) => {
-        command.defer(async () => void (await Promise.allSettled([work])));
-        return work;
-      },
-    });
-    const isServing = done.partitions.every(({ writable }) => writable);
-    const failingInvocations = isServing ? await findFailingInvocations(connection) : undefined;
-    const promoted = { ...done, ...omitUndefined({ failingInvocations }) };
-    const isPaused =
-      plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
-    return {
-      results: promoted,
-      text: promotedText(plan, promoted, connection.config.file),
-      next: nextCommand('backup', '--follow', '--data'),
-      exit: isServing && !isPaused && plan.producers === undefined ? EXIT.done : EXIT.attention,
-    };
-  },
-};

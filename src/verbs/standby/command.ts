@@ -2,9 +2,11 @@ import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
 import { openWebhook } from '../../cli/webhook.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { attempt, causeOf, isPortError, usageError } from '../../core/errors.ts';
 import { BEHIND_MS, judgeStandby } from '../../core/restate/standby/standbyHealth.ts';
 import { openStandby } from '../../engines/clusters/connection.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { isProductionStopped, SEALED_FOR_GOOD } from '../../engines/restate/standby/abandon.ts';
 import type { Standby } from '../../engines/restate/standby/context.ts';
 import { type StandbyEvent, StandbyFollower } from '../../engines/restate/standby/follower.ts';
 import { isReady, listStandbyMetrics } from '../../engines/restate/standby/metrics.ts';
@@ -17,8 +19,9 @@ import { finishPlan } from '../../plans/flow.ts';
 import { completePlan } from '../../plans/steps.ts';
 import type { App } from '../app.ts';
 import { openMetrics } from '../metrics.ts';
-import { promoteKind as kind } from './apply.ts';
-import { draftFailover, draftSwitchover, type Evidence } from './plan.ts';
+import { abandonSteps } from './abandon.ts';
+import { draftAbandon, draftFailover, draftSwitchover, type Evidence } from './draft.ts';
+import { abandonKind, promoteKind as kind } from './plan.ts';
 import type { StandbyStatus } from './schema.ts';
 import { formatEvent, statusText } from './text.ts';
 
@@ -127,4 +130,24 @@ async function collectEvidence(standby: Standby): Promise<Evidence> {
     takesSnapshots: partitionSnapshots !== undefined,
     isSigned: backups.repository.signed !== undefined,
   };
+}
+
+export const abandonCommand: Command<App, 'standby abandon'> = async (app, _, options) => {
+  const connection = await app.connectAny();
+  const standby = openStandby(connection);
+  const observation = await observeStandby(standby, await requireState(standby.cluster));
+  const { switchover } = observation;
+  const problem = switchover && (await checkResumable(await app.connectRestateTo(switchover.production)));
+  const draft = draftAbandon(observation, { id: String(standby.configured), name: standby.name }, problem);
+  const plan = completePlan(draft, abandonSteps);
+  return await finishPlan(app, connection, { plan, kind: abandonKind }, options);
+};
+
+async function checkResumable(production: RestateConnection): Promise<string | undefined> {
+  const isStopped = await attempt(() => isProductionStopped(production));
+  if (!isPortError(isStopped)) return isStopped ? SEALED_FOR_GOOD : undefined;
+  return (
+    `It is unknown whether the switchover has sealed production: ${causeOf(isStopped)} If production is ` +
+    'lost, run `vlog-dr standby promote`.'
+  );
 }

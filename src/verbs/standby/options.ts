@@ -71,6 +71,6 @@ export const standby = [
       'permanently. Without --apply, it only prints the plan.',
     examples: ['vlog-dr standby abandon --config standby.yaml --apply'],
     options: [...PLAN_OPTIONS],
-    load: async () => (await import('./abandon.ts')).abandonCommand,
+    load: async () => (await import('./command.ts')).abandonCommand,
   },
 ] as const;

@@ -7,9 +7,8 @@ import { observeReconfigure } from '../../../src/engines/native/reconfigure/obse
 import { proveRegisters } from '../../../src/engines/native/registers/rebuild.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { rebuildText, restoredText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
-import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
 import { matchesRequest } from '../../../src/verbs/reconfigure/draft.ts';
-import { planReconfigure } from '../../../src/verbs/reconfigure/plan.ts';
+import { planReconfigure, reconfigureKind } from '../../../src/verbs/reconfigure/plan.ts';
 import { applySeveral, planEach, selectLogs } from '../../../src/verbs/severalLogs.ts';
 import { planSeveral, severalDoneText, severalLogsText } from '../../../src/verbs/severalLogsPlan.ts';
 import { printedAssessment } from '../../support/assessment.ts';

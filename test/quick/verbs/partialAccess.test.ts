@@ -12,7 +12,7 @@ import { changeChain } from '../../../src/engines/native/registers/currentRegist
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { assess } from '../../../src/verbs/assess/native.ts';
 import { nextAfterAssess } from '../../../src/verbs/assess/text.ts';
-import { reconfigureKind } from '../../../src/verbs/reconfigure/command.ts';
+import { reconfigureKind } from '../../../src/verbs/reconfigure/plan.ts';
 import { planRepair, repairKind, repairText } from '../../../src/verbs/repair/native/plan.ts';
 import { selectLogs, severalLogsKind } from '../../../src/verbs/severalLogs.ts';
 import { planSeveral } from '../../../src/verbs/severalLogsPlan.ts';

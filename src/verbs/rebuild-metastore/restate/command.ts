@@ -1,42 +1,26 @@
 import { parseAcceptLoss } from '../../../cli/acceptLoss.ts';
-import type { Cli, Files, Typed } from '../../../cli/app.ts';
+import type { Cli, Files } from '../../../cli/app.ts';
 import { evidenceFrom } from '../../../cli/evidence.ts';
 import { type Options, replicationIn } from '../../../cli/options.ts';
-import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { type ConsentFlag, encodeConsent, hasConsent, missingFlags } from '../../../core/consent.ts';
-import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
+import type { ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
-import {
-  adviseStarting,
-  adviseStartingFirst,
-  IF_METADATA_DAMAGED,
-} from '../../../core/findings/restate/silentNodes.ts';
+import { IF_METADATA_DAMAGED } from '../../../core/findings/restate/silentNodes.ts';
 import { splitList } from '../../../core/quantities.ts';
-import { needsAttention } from '../../../core/restate/application/applicationText.ts';
-import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS } from '../../../core/restate/values.ts';
-import { type Advice, adviceText, inflect, listOf, plural } from '../../../core/text.ts';
+import { inflect, listOf, plural } from '../../../core/text.ts';
 import { refuseDivergence } from '../../../engines/common/memberAgreement.ts';
-import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
-import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { finishPlan, nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
-import { recapLoss } from '../../../plans/recap.ts';
-import { runProcedure } from '../../../plans/steps.ts';
+import { finishPlan } from '../../../plans/flow.ts';
 import type { App } from '../../app.ts';
-import type { RestatePlanKind } from '../../planTarget.ts';
-import { registersSteps } from './apply.ts';
 import type { RegistersConsent } from './consent.ts';
 import { observeForRebuild } from './observe.ts';
-import { planRegisters } from './plan.ts';
-import { registersRequirements } from './requirements.ts';
+import { planRegisters, registersKind } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
-import { registersText, verdictText, writtenText } from './text.ts';
 
 interface RebuildRequest {
   readonly command: RegistersPlan['command'];
@@ -127,128 +111,6 @@ function refuseOthers(options: Options<'rebuild-metastore'>): void {
     'does not apply to Restate. The caches are read from the nodes, ' +
       'and `metaStore` in the configuration selects the store to fill',
   );
-}
-
-export const registersKind: RestatePlanKind<RegistersPlan> = {
-  recap: (plan) => [
-    `Verdict: ${verdictText(plan)}.`,
-    // On Restate, the records in `possiblyLost` are kept.
-    recapLoss(
-      plan.logs.map(({ logId, loss }) => ({ logId, verdict: plan.verdict, loss: { lost: loss.lost } })),
-    ),
-  ],
-  steps: registersSteps,
-  text: (plan, { isVerbose }) => registersText(plan, isVerbose),
-  hidesEvidence: true,
-  requirements: registersRequirements,
-  // The operator should learn about an unusable etcd survivor before confirming.
-  exitCode: (plan) =>
-    isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
-  next: adviseAfterPlan,
-  wayWithoutLoss: (plan, { command }) =>
-    (plan.newEtcd && adviseKeepingData(plan.newEtcd, listGiven(plan, command), command)) ??
-    adviseRestoring(plan) ??
-    adviseBringingBack(plan),
-  refuseUnlessApplicable,
-  apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
-    const admin = plan.newEtcd && (await registerStoreAdmin());
-    const extra = { ...evidence, stated: plan.stated };
-    const input = { ...context, plan, admin, extra, reporter: connection.reporter };
-    const { plan: done, ...applied } = await runProcedure(registersSteps(plan), input);
-    const isWhole =
-      applied.results.every((log) => log.writable) &&
-      applied.missing.length === 0 &&
-      !needsAttention(applied) &&
-      !applied.services?.some(isIncomplete) &&
-      (done.newEtcd === undefined || !leavesWork(done.newEtcd));
-    return {
-      // Report what was actually written and lost, rather than what the reviewed plan predicted.
-      results: {
-        verdict: done.verdict,
-        problems: done.problems,
-        registers: done.registers,
-        logs: done.logs,
-        ...applied,
-      },
-      text: writtenText(done, applied),
-      next: applied.results.every(({ writable }) => writable)
-        ? '`vlog-dr verify`, and then `vlog-dr backup`, ' +
-          'because a backup holds metadata that the log-servers do not have.'
-        : '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.',
-      exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
-    };
-  },
-};
-
-function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined {
-  // `assess` says whether the nodes must be emptied before the restore.
-  if (shouldRestore(plan)) return nextCommand('assess');
-  if (awaitsEtcd(plan)) return adviseStartingFirst(['etcd'], adviceText(nextCommand('force-new-cluster')));
-  return nextByDecision(plan, typed);
-}
-
-/** A plan lists only the consents that it needs, but the operator may give up members that could serve again. */
-function listGiven({ given }: RegistersPlan, { args }: NextCommand): readonly ConsentFlag[] {
-  const flag = encodeConsent({ kind: 'old-metastore-destroyed' });
-  return args.includes(flag) ? [...given, flag] : given;
-}
-
-function adviseRestoring({ restoreAdvised, nodes }: RegistersPlan): Advice | undefined {
-  if (restoreAdvised === undefined) return undefined;
-  const silent = nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
-  return adviseStartingFirst(
-    silent,
-    `restore the cluster, beginning with ${adviceText(nextCommand('empty-nodes'))}`,
-  );
-}
-
-/** Names the unreachable nodes whose return would make a consent unnecessary, unless they were declared lost. */
-function adviseBringingBack(plan: RegistersPlan): Advice | undefined {
-  const missing = missingFlags(plan);
-  if (missing.length === 0 || shouldRestore(plan) || awaitsEtcd(plan)) return undefined;
-  const settling = new Set(plan.logs.flatMap(({ wouldSettle }) => wouldSettle.flat()));
-  const mayHoldStore = plan.store.kind === 'builtin' && hasConsent(missing, 'old-metastore-destroyed');
-  const names = plan.nodes
-    .filter(({ name, state }) => state === 'silent' && !hasConsent(plan.given, 'lost', name))
-    .filter(
-      ({ id, name }) =>
-        mayHoldStore || hasConsent(missing, 'lost', name) || (id !== undefined && settling.has(id)),
-    )
-    .map(({ name }) => name);
-  return names.length === 0 ? undefined : adviseStarting(names);
-}
-
-function awaitsEtcd({ newEtcd, store }: RegistersPlan): boolean {
-  return newEtcd === undefined && store.kind === 'etcd' && store.state === 'lost';
-}
-
-function isClear({ decision, verdict, unknowns }: RegistersPlan): boolean {
-  return (
-    decision !== 'refuse' &&
-    verdict === 'proven' &&
-    !unknowns.some(({ guessed, mayBeMissing }) => guessed || mayBeMissing)
-  );
-}
-
-function shouldRestore({ repositoryAhead, decision }: RegistersPlan): boolean {
-  return repositoryAhead?.dataUntil !== undefined && decision === 'refuse';
-}
-
-function refuseUnlessApplicable(plan: RegistersPlan): void {
-  const message = plan.problems.join(' ');
-  if (plan.verdict === 'contradiction')
-    throw refusal('E_CONTRADICTION', { message, hint: 'Supply the missing information, and plan again.' });
-  if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
-    throw refusal('E_METASTORE_UNAVAILABLE', { message });
-  if (shouldRestore(plan))
-    refuseByDecision(
-      plan,
-      'E_CONSENT_MISSING',
-      (missing) =>
-        'Run `vlog-dr assess`, which explains the restore. ' +
-        `To continue with the shorter logs instead, add ${missing.join(' ')}.`,
-    );
-  refuseByDecision(plan);
 }
 
 /**

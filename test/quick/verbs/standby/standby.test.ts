@@ -9,7 +9,7 @@ import { stopProduction } from '../../../../src/engines/restate/standby/stopProd
 import { findSubscriptions } from '../../../../src/engines/restate/standby/subscriptions.ts';
 import { writePromotion } from '../../../../src/repository/restate/bases/promotions.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
-import { draftFailover, draftSwitchover } from '../../../../src/verbs/standby/plan.ts';
+import { draftFailover, draftSwitchover } from '../../../../src/verbs/standby/draft.ts';
 import { planText } from '../../../../src/verbs/standby/text.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { clusterRegisters } from '../../../support/restate/lostCluster.ts';

@@ -16,7 +16,7 @@ import {
   withdrawPromotion,
   writePromotion,
 } from '../../../../src/repository/restate/bases/promotions.ts';
-import { draftAbandon } from '../../../../src/verbs/standby/plan.ts';
+import { draftAbandon } from '../../../../src/verbs/standby/draft.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
 

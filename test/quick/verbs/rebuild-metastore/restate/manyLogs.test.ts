@@ -2,8 +2,7 @@ import { expect, test } from 'vitest';
 import { logId } from '../../../../../src/core/ids.ts';
 import type { NodeControl } from '../../../../../src/engines/restate/cluster.ts';
 import { observeRestate } from '../../../../../src/engines/restate/observe/observe.ts';
-import { registersKind } from '../../../../../src/verbs/rebuild-metastore/restate/command.ts';
-import { planRegisters } from '../../../../../src/verbs/rebuild-metastore/restate/plan.ts';
+import { planRegisters, registersKind } from '../../../../../src/verbs/rebuild-metastore/restate/plan.ts';
 import { exists, standingCluster } from '../../../../support/restate/standingCluster.ts';
 
 const stated = { nodes: [], plannedAt: 1_800_000_000 };
