@@ -15,8 +15,8 @@ import { type Driver, listClusters, type StoredCluster } from '../../engines/clu
 import { readPrivateKey } from '../../engines/common/signing.ts';
 import { warnOfStaleKey } from '../../engines/native/load/doubts.ts';
 import type { Repository } from '../../repository/repository.ts';
+import { findSuccession } from '../../repository/restate/lineage.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
-import { findSuccession } from '../../repository/restate/succession.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import type { App } from '../app.ts';
 import { selectHistory } from '../selectHistory.ts';

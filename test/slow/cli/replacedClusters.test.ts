@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { writePromotion } from '../../../src/repository/restate/bases/promotions.ts';
-import { findSuccession } from '../../../src/repository/restate/succession.ts';
+import { findSuccession } from '../../../src/repository/restate/lineage.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { LATER, SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { addBranch } from '../../support/restate/sampleBranches.ts';

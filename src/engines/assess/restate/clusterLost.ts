@@ -6,7 +6,7 @@ import {
 } from '../../../core/findings/restate/checks/clusterLost.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { describeCluster, findActiveReplacement } from '../../../repository/restate/succession.ts';
+import { describeCluster, findActiveReplacement } from '../../../repository/restate/lineage.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import {
   listCurrentClusters,

@@ -7,7 +7,7 @@ import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
-import { findSuccession } from '../../../repository/restate/succession.ts';
+import { findSuccession } from '../../../repository/restate/lineage.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';

@@ -1,10 +1,6 @@
 import { type DrError, refusal } from '../../../../core/errors.ts';
+import { describeCluster, findSuccession, type Succession } from '../../../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
-import {
-  describeCluster,
-  findSuccession,
-  type Succession,
-} from '../../../../repository/restate/succession.ts';
 import { type RestateConnection, requireBackups } from '../../connection.ts';
 import { cachedNodes } from '../../observe/identity.ts';
 
