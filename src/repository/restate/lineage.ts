@@ -9,18 +9,18 @@ import { findLastBackup } from './records/pruneBranches.ts';
 import type { SetBackups } from './registerSets.ts';
 
 /** The clusters that came after a given one, according to the repository. */
-export interface Succession {
+export interface Lineage {
   /** The last of the clusters that have replaced the given one in turn, or that cluster itself. */
   readonly current: bigint;
   /** Whether a standby has replaced the given cluster, which then must never run again. */
   readonly isPromoted: boolean;
   /** Clusters that share its history and have later data than `current`, but have not replaced it. */
-  readonly rivals: readonly bigint[];
+  readonly withLaterData: readonly bigint[];
   /**
    * Clusters that were restored from the given one, and ran beside `current` until about the end of its data.
    * In the repository, a rehearsal looks like a replacement that the old cluster has outlived.
    */
-  readonly competitors: readonly bigint[];
+  readonly otherCandidates: readonly bigint[];
 }
 
 interface Member extends Branch {
@@ -39,32 +39,35 @@ const GIVEN_UP_MS = DAY_MS;
 
 /**
  * Follows restores and promotions forwards. A cluster that was backed up after a restore has kept running, so
- * that restore made a copy and not a successor. So does a restore under another name. If several clusters have
- * replaced the same one, the line with the latest data counts, because the others were abandoned.
+ * that restore made a copy and not a replacement. So does a restore under another name. If several clusters have
+ * replaced the same one, the sequence of replacements with the latest data counts, because the others were abandoned.
  */
-export async function findSuccession(backups: SetBackups, given: bigint): Promise<Succession> {
-  const family = await readFamily(backups, given);
-  const start = family.find(({ fingerprint }) => fingerprint === given);
-  if (start === undefined) return { current: given, isPromoted: false, rivals: [], competitors: [] };
-  const line = followLine(family, [start]);
-  const rivals = family.filter(
+export async function findLineage(backups: SetBackups, given: bigint): Promise<Lineage> {
+  const related = await readRelated(backups, given);
+  const start = related.find(({ fingerprint }) => fingerprint === given);
+  if (start === undefined)
+    return { current: given, isPromoted: false, withLaterData: [], otherCandidates: [] };
+  const sequence = followReplacements(related, [start]);
+  const withLaterData = related.filter(
     ({ fingerprint, name, lastDataAt }) =>
       !start.ancestry.includes(fingerprint) &&
       !isRenamed(start.name, name) &&
-      lastDataAt > findLastData(line),
+      lastDataAt > findLastData(sequence),
   );
-  const replacedAt = line.slice(1).at(-1)?.origin?.restoredAt ?? 0;
-  const competingFrom = Math.max(replacedAt, findLastData(line) - GIVEN_UP_MS);
-  const competitors = listDescendants(family, start).filter(
-    (one) => !line.includes(one) && one.lastDataAt > competingFrom,
+  const replacedAt = sequence.slice(1).at(-1)?.origin?.restoredAt ?? 0;
+  const competingFrom = Math.max(replacedAt, findLastData(sequence) - GIVEN_UP_MS);
+  const otherCandidates = listDescendants(related, start).filter(
+    (one) => !sequence.includes(one) && one.lastDataAt > competingFrom,
   );
   // A cluster behind a damaged origin may have replaced the given one.
-  competitors.push(...rivals.filter(({ ancestry }) => !ancestry.some((one) => start.ancestry.includes(one))));
+  otherCandidates.push(
+    ...withLaterData.filter(({ ancestry }) => !ancestry.some((one) => start.ancestry.includes(one))),
+  );
   return {
-    current: line.at(-1)?.fingerprint ?? given,
-    isPromoted: line.length > 1 && start.promotedSuccessor !== undefined,
-    rivals: rivals.map(({ fingerprint }) => fingerprint),
-    competitors: competitors.map(({ fingerprint }) => fingerprint),
+    current: sequence.at(-1)?.fingerprint ?? given,
+    isPromoted: sequence.length > 1 && start.promotedSuccessor !== undefined,
+    withLaterData: withLaterData.map(({ fingerprint }) => fingerprint),
+    otherCandidates: otherCandidates.map(({ fingerprint }) => fingerprint),
   };
 }
 
@@ -77,12 +80,12 @@ export async function findActiveReplacement(
   given: bigint,
   activeSince: number,
 ): Promise<bigint | undefined> {
-  const family = await readFamily(backups, given);
-  const start = family.find(({ fingerprint }) => fingerprint === given);
+  const related = await readRelated(backups, given);
+  const start = related.find(({ fingerprint }) => fingerprint === given);
   if (start === undefined) return undefined;
-  const line = followLine(family, [start]);
-  return listDescendants(family, start)
-    .filter((one) => line.includes(one) || one.lastBackupAt > activeSince)
+  const sequence = followReplacements(related, [start]);
+  return listDescendants(related, start)
+    .filter((one) => sequence.includes(one) || one.lastBackupAt > activeSince)
     .toSorted((a, b) => b.lastBackupAt - a.lastBackupAt)[0]?.fingerprint;
 }
 
@@ -103,21 +106,21 @@ export async function describeCluster(backups: SetBackups, fingerprint: bigint):
 }
 
 /** Lists the clusters that restores and promotions have made from this one, except for renamed copies. */
-function listDescendants(family: readonly Member[], ancestor: Member): Member[] {
-  return family.filter(
+function listDescendants(related: readonly Member[], ancestor: Member): Member[] {
+  return related.filter(
     (one) =>
       one !== ancestor && one.ancestry.includes(ancestor.fingerprint) && !isRenamed(ancestor.name, one.name),
   );
 }
 
-function followLine(family: readonly Member[], line: readonly Member[]): readonly Member[] {
-  const last = line.at(-1);
-  const lines = family
-    .filter((one) => last !== undefined && !line.includes(one) && hasReplaced(one, last))
+function followReplacements(related: readonly Member[], sequence: readonly Member[]): readonly Member[] {
+  const last = sequence.at(-1);
+  const sequences = related
+    .filter((one) => last !== undefined && !sequence.includes(one) && hasReplaced(one, last))
     .toSorted((a, b) => b.lastBackupAt - a.lastBackupAt)
-    .map((next) => followLine(family, [...line, next]));
-  const lastData = (one: readonly Member[]): number => findLastData(one.slice(line.length));
-  return lines.toSorted((a, b) => lastData(b) - lastData(a))[0] ?? line;
+    .map((next) => followReplacements(related, [...sequence, next]));
+  const lastData = (one: readonly Member[]): number => findLastData(one.slice(sequence.length));
+  return sequences.toSorted((a, b) => lastData(b) - lastData(a))[0] ?? sequence;
 }
 
 function hasReplaced({ fingerprint, name, origin }: Member, earlier: Member): boolean {
@@ -126,15 +129,15 @@ function hasReplaced({ fingerprint, name, origin }: Member, earlier: Member): bo
   return !isRenamed(earlier.name, name) && earlier.lastBackupAt <= origin.restoredAt;
 }
 
-function findLastData(line: readonly Member[]): number {
-  return Math.max(0, ...line.map(({ lastDataAt }) => lastDataAt));
+function findLastData(sequence: readonly Member[]): number {
+  return Math.max(0, ...sequence.map(({ lastDataAt }) => lastDataAt));
 }
 
 /**
  * Reads the clusters that have the same first ancestor as the given one, or whose first ancestor is unknown.
  * Returns none if all of them are its ancestors, which is the usual case.
  */
-async function readFamily(backups: SetBackups, given: bigint): Promise<Member[]> {
+async function readRelated(backups: SetBackups, given: bigint): Promise<Member[]> {
   const { repository } = backups;
   const others = (await unlessSigned(backups.clusters())).filter((one) => one !== given);
   if (others.length === 0) return [];
@@ -145,12 +148,12 @@ async function readFamily(backups: SetBackups, given: bigint): Promise<Member[]>
     PARALLEL_REQUESTS,
     (one) => listAncestry(repository, one),
   );
-  const related = ancestries.filter((ancestry) =>
+  const connected = ancestries.filter((ancestry) =>
     ancestry.some(({ fingerprint, damage }) => isOwn(fingerprint) || damage !== undefined),
   );
-  if (related.length === 0) return [];
+  if (connected.length === 0) return [];
   const branches = new Map<bigint, [Branch, ...Branch[]]>();
-  for (const ancestry of [own, ...related])
+  for (const ancestry of [own, ...connected])
     for (const [index, branch] of ancestry.entries())
       branches.set(branch.fingerprint, [branch, ...ancestry.slice(index + 1)]);
   return await TaskPool.each([...branches.values()], PARALLEL_REQUESTS, (one) => readMember(backups, one));

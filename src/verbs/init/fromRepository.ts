@@ -15,7 +15,7 @@ import { type Driver, listClusters, type StoredCluster } from '../../engines/clu
 import { readPrivateKey } from '../../engines/common/signing.ts';
 import { warnOfStaleKey } from '../../engines/native/load/doubts.ts';
 import type { Repository } from '../../repository/repository.ts';
-import { findSuccession } from '../../repository/restate/lineage.ts';
+import { findLineage } from '../../repository/restate/lineage.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
 import type { App } from '../app.ts';
@@ -156,7 +156,7 @@ async function findStoredCluster(
     const cluster = await choose(app, repository, all, { driver, id, name });
     const current =
       cluster.driver === 'restate'
-        ? (await findSuccession(backups, BigInt(cluster.id))).current
+        ? (await findLineage(backups, BigInt(cluster.id))).current
         : cluster.replacement;
     if (current !== undefined && String(current) !== cluster.id)
       app.reporter.warn(

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { writePromotion } from '../../../src/repository/restate/bases/promotions.ts';
-import { findSuccession } from '../../../src/repository/restate/lineage.ts';
+import { findLineage } from '../../../src/repository/restate/lineage.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { LATER, SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { addBranch } from '../../support/restate/sampleBranches.ts';
@@ -37,8 +37,8 @@ async function promote(replaces: bigint, fingerprint: bigint, promotedAt: number
   await restore(replaces, fingerprint, promotedAt);
 }
 
-const UNCONTESTED = { rivals: [], competitors: [] };
-const succeed = (fingerprint: bigint) => findSuccession(first.sets(), fingerprint);
+const UNCONTESTED = { withLaterData: [], otherCandidates: [] };
+const succeed = (fingerprint: bigint) => findLineage(first.sets(), fingerprint);
 
 async function run(...args: string[]) {
   const config = {
@@ -62,9 +62,14 @@ test('a failback leads from both earlier clusters to the newest one', async () =
 
 test('a restore does not replace a cluster that was backed up afterwards, but a promotion does', async () => {
   await restore(7n, 8n, 80);
-  expect(await succeed(7n)).toEqual({ current: 7n, isPromoted: false, rivals: [8n], competitors: [8n] });
+  expect(await succeed(7n)).toEqual({
+    current: 7n,
+    isPromoted: false,
+    withLaterData: [8n],
+    otherCandidates: [8n],
+  });
   await promote(7n, 9n, 90);
-  expect(await succeed(7n)).toMatchObject({ current: 9n, rivals: [] });
+  expect(await succeed(7n)).toMatchObject({ current: 9n, withLaterData: [] });
 });
 
 test('of two replacements, the one with the later data is current', async () => {
@@ -72,14 +77,14 @@ test('of two replacements, the one with the later data is current', async () => 
   await restore(7n, 9n, 200, false);
   expect(await succeed(7n)).toMatchObject({ current: 8n });
   await restore(7n, 10n, 300);
-  expect(await succeed(7n)).toMatchObject({ current: 10n, competitors: [] });
-  expect(await succeed(8n)).toMatchObject({ current: 8n, rivals: [10n] });
+  expect(await succeed(7n)).toMatchObject({ current: 10n, otherCandidates: [] });
+  expect(await succeed(8n)).toMatchObject({ current: 8n, withLaterData: [10n] });
 });
 
 test('a restored cluster competes with a source that has outlived it, unless it did so by a day', async () => {
   await restore(7n, 8n, 120);
   await first.addBase(200);
-  expect(await succeed(7n)).toMatchObject({ current: 7n, rivals: [], competitors: [8n] });
+  expect(await succeed(7n)).toMatchObject({ current: 7n, withLaterData: [], otherCandidates: [8n] });
   expect(await succeed(8n)).toMatchObject({ current: 8n, ...UNCONTESTED });
   await first.addBase(200 + LATER);
   expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
@@ -88,7 +93,7 @@ test('a restored cluster competes with a source that has outlived it, unless it 
 test('two replacements compete if they ran at the same time', async () => {
   await restore(7n, 8n, 120);
   await restore(7n, 9n, 150);
-  expect(await succeed(7n)).toMatchObject({ current: 9n, competitors: [8n] });
+  expect(await succeed(7n)).toMatchObject({ current: 9n, otherCandidates: [8n] });
 });
 
 test('a restore under another name neither replaces its source nor competes with it', async () => {

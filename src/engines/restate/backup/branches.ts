@@ -3,7 +3,7 @@ import { findUnreadable } from '../../../repository/checks/content.ts';
 import { checkConfigs } from '../../../repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
-import { findOnlyTip, listFamily } from '../../../repository/restate/bases/branches.ts';
+import { findOnlyTip, listRelatedBranches } from '../../../repository/restate/bases/branches.ts';
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
 import { parseChunkKey } from '../../../repository/restate/records/keys.ts';
 import { listRetainedBranches } from '../../../repository/restate/records/pruneBranches.ts';
@@ -48,7 +48,7 @@ export async function findCurrentBranch({ backups, expected }: BackedUpRestate):
 
 /** Finds every branch of the cluster's history. A branch comes after the one that it has replaced. */
 export async function findBranches({ backups }: BackedUpRestate, current: bigint): Promise<BranchListing[]> {
-  const lineage = await listFamily(backups, current);
+  const lineage = await listRelatedBranches(backups, current);
   const retained = lineage.length === 1 ? lineage : await listRetainedBranches(backups, current);
   const points = await unlessSigned(new RestorePoints(backups.repository).list());
   return lineage.map(({ fingerprint, origin, damage }) => {

@@ -4,7 +4,7 @@ import type { FoundSet } from '../../../core/restate/sets.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { listRegisters } from '../../../repository/restate/bases/format.ts';
 import { listLineage, readOrigin } from '../../../repository/restate/bases/origins.ts';
-import { findSuccession } from '../../../repository/restate/lineage.ts';
+import { findLineage } from '../../../repository/restate/lineage.ts';
 import { mayBeTakenDuring } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups, SetOwner } from '../../../repository/restate/registerSets.ts';
@@ -102,7 +102,7 @@ export async function listCurrentClusters(backups: SetBackups): Promise<SetOwner
   const named = await Promise.all(
     all.map(async (fingerprint) => {
       const mayBeReplaced = hasGap || replaced.includes(fingerprint);
-      if (mayBeReplaced && (await findSuccession(backups, fingerprint)).current !== fingerprint) return [];
+      if (mayBeReplaced && (await findLineage(backups, fingerprint)).current !== fingerprint) return [];
       const name = (await readNewestRegisters(backups, fingerprint))?.nodes?.clusterName;
       return name === undefined ? [] : [{ fingerprint, name }];
     }),

@@ -7,7 +7,7 @@ import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { NODES, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listLineage } from '../../../repository/restate/bases/origins.ts';
-import { findSuccession } from '../../../repository/restate/lineage.ts';
+import { findLineage } from '../../../repository/restate/lineage.ts';
 import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
@@ -34,7 +34,7 @@ export async function observeRemains(search: Search): Promise<Remains> {
   const isJoined = observed.some((node) => cachedNodes(node)?.fingerprint === backedUp.fingerprint);
   const { current = backedUp.fingerprint } =
     shortLogs.length > 0 && !isJoined && search.backups
-      ? await findSuccession(search.backups, backedUp.fingerprint)
+      ? await findLineage(search.backups, backedUp.fingerprint)
       : {};
   return {
     ...(current !== backedUp.fingerprint && { replacement: current }),

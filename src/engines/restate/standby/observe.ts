@@ -12,7 +12,7 @@ import {
 } from '../../../core/restate/standby/standby.ts';
 import type { StandbyObservation } from '../../../core/restate/standby/standbyHealth.ts';
 import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
-import { listFamily } from '../../../repository/restate/bases/branches.ts';
+import { listRelatedBranches } from '../../../repository/restate/bases/branches.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { findArchiveEnd } from '../../../repository/restate/records/archiveEnd.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -119,7 +119,7 @@ export async function observeArchive(
 
 /** Follows restores and promotions from a cluster to the one that has replaced it last. */
 export async function findCurrentCluster(backups: SetBackups, configured: bigint): Promise<bigint> {
-  const origins = (await listFamily(backups, configured)).flatMap(({ origin }) => origin ?? []);
+  const origins = (await listRelatedBranches(backups, configured)).flatMap(({ origin }) => origin ?? []);
   origins.sort((a, b) => b.restoredAt - a.restoredAt);
   const line = new Set([String(configured)]);
   // A set's iterator also visits the elements that are added on the way.

@@ -34,10 +34,10 @@ export async function listAncestry(repository: Repository, newest: bigint): Prom
  * Lists the ancestry of a branch, oldest first, followed by the other branches that restores have made from
  * any of them. The latter belong to other configurations, such as that of a staging cluster.
  */
-export async function listFamily(backups: SetBackups, current: bigint): Promise<Branch[]> {
-  const family = (await listAncestry(backups.repository, current)).toReversed();
+export async function listRelatedBranches(backups: SetBackups, current: bigint): Promise<Branch[]> {
+  const related = (await listAncestry(backups.repository, current)).toReversed();
   const isMember = (fingerprint: string | bigint): boolean =>
-    family.some((branch) => branch.fingerprint === BigInt(fingerprint));
+    related.some((branch) => branch.fingerprint === BigInt(fingerprint));
   const fingerprints = (await unlessSigned(backups.clusters())).filter(
     (fingerprint) => !isMember(fingerprint),
   );
@@ -49,8 +49,8 @@ export async function listFamily(backups: SetBackups, current: bigint): Promise<
       ({ fingerprint, origin }) =>
         !isMember(fingerprint) && origin !== undefined && isMember(origin.replaces),
     );
-    if (child === undefined) return family;
-    family.push(child);
+    if (child === undefined) return related;
+    related.push(child);
   }
 }
 

@@ -1,5 +1,5 @@
 import { type DrError, refusal } from '../../../../core/errors.ts';
-import { describeCluster, findSuccession, type Succession } from '../../../../repository/restate/lineage.ts';
+import { describeCluster, findLineage, type Lineage } from '../../../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { type RestateConnection, requireBackups } from '../../connection.ts';
 import { cachedNodes } from '../../observe/identity.ts';
@@ -10,24 +10,24 @@ import { cachedNodes } from '../../observe/identity.ts';
  */
 
 /** Returns `undefined` without a repository or a configured fingerprint. */
-async function readSuccession(connection: RestateConnection): Promise<Succession | undefined> {
+async function readLineage(connection: RestateConnection): Promise<Lineage | undefined> {
   const { backups, fingerprint, cluster } = connection;
   if (backups === undefined || fingerprint === undefined) return undefined;
-  const succession = await findSuccession(backups, fingerprint);
-  if (succession.current === fingerprint || succession.isPromoted) return succession;
+  const lineage = await findLineage(backups, fingerprint);
+  if (lineage.current === fingerprint || lineage.isPromoted) return lineage;
   // The operator may have returned to the old nodes, or the restore made a copy since their last backup.
   const isRunning = (await cluster.observe()).some((node) => cachedNodes(node)?.fingerprint === fingerprint);
-  return isRunning ? { ...succession, current: fingerprint } : succession;
+  return isRunning ? { ...lineage, current: fingerprint } : lineage;
 }
 
 /** Returns the connection as if its configuration named the current cluster. */
 export async function followReplacements(connection: RestateConnection): Promise<RestateConnection> {
   const { config, reporter } = connection;
-  const succession = await readSuccession(connection);
-  if (succession === undefined) return connection;
-  const { current: fingerprint, rivals, competitors } = succession;
+  const lineage = await readLineage(connection);
+  if (lineage === undefined) return connection;
+  const { current: fingerprint, withLaterData, otherCandidates } = lineage;
   const { backups } = requireBackups(connection);
-  for (const other of new Set([...rivals, ...competitors]))
+  for (const other of new Set([...withLaterData, ...otherCandidates]))
     reporter.warn(await describeCandidates(backups, fingerprint, other));
   if (fingerprint === connection.fingerprint) return connection;
   reporter.warn(
@@ -47,9 +47,9 @@ export interface OtherCandidate {
 export async function findOtherCandidates(connection: RestateConnection): Promise<OtherCandidate[]> {
   const { backups, fingerprint } = connection;
   if (backups === undefined || fingerprint === undefined) return [];
-  const { current, competitors } = await findSuccession(backups, fingerprint);
+  const { current, otherCandidates } = await findLineage(backups, fingerprint);
   return await Promise.all(
-    competitors.map(async (one) => ({
+    otherCandidates.map(async (one) => ({
       fingerprint: String(one),
       problem: await describeCandidates(backups, current, one),
     })),
@@ -69,9 +69,9 @@ export async function assertNotReplaced(
   connection: RestateConnection,
   { onlyIfPromoted = false }: { readonly onlyIfPromoted?: boolean } = {},
 ): Promise<void> {
-  const succession = await readSuccession(connection);
-  if (succession === undefined || succession.current === connection.fingerprint) return;
-  if (succession.isPromoted || !onlyIfPromoted) throw clusterReplaced(connection, succession.current);
+  const lineage = await readLineage(connection);
+  if (lineage === undefined || lineage.current === connection.fingerprint) return;
+  if (lineage.isPromoted || !onlyIfPromoted) throw clusterReplaced(connection, lineage.current);
 }
 
 function clusterReplaced(connection: RestateConnection, replacement: bigint): DrError {
