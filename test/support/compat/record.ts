@@ -22,6 +22,7 @@ const build = new Build(root, {
   NODE_OPTIONS: `--import=${join(CHECKOUT, 'test/support/compat/anonymous.mjs')}`,
 });
 const stdoutOf = async (args: string[]) => (await build.must([0], args)).stdout;
+const listMetrics = (page: string) => surface.parseMetrics(surface.omitDeprecatedMetrics(page));
 const DIR = history.FIXTURE_DIR;
 const archives = new Map<string, Files>();
 
@@ -68,9 +69,9 @@ const recorded: surface.Surface = {
     ({ name }: { name: string }) => name,
   ),
   metrics: {
-    logServer: surface.parseMetrics(native.logServer),
-    follower: surface.parseMetrics(native.follower),
-    restateFollower: surface.parseMetrics(restateFollower),
+    logServer: listMetrics(native.logServer),
+    follower: listMetrics(native.follower),
+    restateFollower: listMetrics(restateFollower),
   },
   routes: {
     logServer: surface.operationsIn(native.api).map(([route]) => route),
@@ -78,7 +79,10 @@ const recorded: surface.Surface = {
   },
   exports: await surface.readExports(build),
 };
-const shapes = { ...(await surface.readSchemas(stdoutOf)), ...surface.readHttpShapes(native.api) };
+const shapes = {
+  ...(await surface.readSchemas(async (args) => surface.omitDeprecatedFields(await stdoutOf(args)))),
+  ...surface.readHttpShapes(native.api),
+};
 
 for (const [name, files] of archives)
   for (const [path, { bytes }] of Object.entries(files))

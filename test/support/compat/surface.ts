@@ -56,6 +56,11 @@ export async function readSchemas(run: (args: string[]) => Promise<string>): Pro
   return shapes;
 }
 
+/** Removes the fields that a JSON Schema marks as deprecated. */
+export function omitDeprecatedFields(schema: string): string {
+  return JSON.stringify(JSON.parse(schema, (_, value) => (value?.deprecated === true ? undefined : value)));
+}
+
 type Content = { content?: Record<string, { schema: object }> };
 interface Operation {
   parameters?: { name: string; required: boolean; schema: object }[];
@@ -139,6 +144,12 @@ export function parseMetrics(page: string): string[] {
     return `${types.get(name)} ${name}{${names.sort().join(',')}}`;
   });
   return [...new Set(samples)].sort();
+}
+
+/** Removes the samples of the metrics that a Prometheus page marks as deprecated. */
+export function omitDeprecatedMetrics(page: string): string {
+  const names = [...page.matchAll(/^# HELP (\w+) Deprecated/gm)].map(([, name]) => name);
+  return page.replace(/^(\w+).*$/gm, (sample, name) => (names.includes(name) ? '' : sample));
 }
 
 /** Runs `backup --follow` until its metrics page satisfies `isComplete`, and returns that page. */

@@ -5,7 +5,7 @@ import { Build, CHECKOUT, Operator, type Running, until } from './build.ts';
 import { temporaryDir } from './fixtures.ts';
 import * as history from './history.ts';
 
-export const LAST_RELEASE = '8c23ed74';
+export const LAST_RELEASE = 'bf3ed296';
 export const SERVERS = ['s1', 's2', 's3', 's4'];
 
 export async function startRelease(release: string, metaStore = 'file') {
