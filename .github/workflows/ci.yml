@@ -43,7 +43,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The upgrade tests build earlier releases from the history.
+          # The upgrade tests build the last release from the history.
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
@@ -79,7 +79,6 @@ jobs:
         part:
           - packages
           - upgrades
-          - releases
           - slow
           - slow-restate
           - previous-restate

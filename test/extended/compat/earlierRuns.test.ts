@@ -2,7 +2,9 @@ import { join } from 'node:path';
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
 import type { CliSandbox } from '../../support/cli.ts';
-import { Build } from '../../support/compat/build.ts';
+import { Build, CHECKOUT, Operator } from '../../support/compat/build.ts';
+import { temporaryDir } from '../../support/compat/fixtures.ts';
+import { startRestate } from '../../support/compat/history.ts';
 import { LAST_RELEASE } from '../../support/compat/upgrade.ts';
 import { describeWith } from '../../support/programs.ts';
 import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes.ts';
@@ -80,5 +82,25 @@ describeWith('s3', 'a run that was killed under the last release', () => {
     const [{ runId }] = JSON.parse((await shop.must(0, 'runs', 'list', '--json')).stdout).runs;
     await shop.must(0, 'runs', 'resume', runId);
     expect(await shop.read()).toEqual(past);
+  });
+});
+
+describeWith('etcd', 'a Restate rebuild that was killed under the last release', () => {
+  test.each([
+    ['rebuild-metastore', 'sandbox lose-metastore'],
+    ['force-new-cluster --old-metastore-destroyed', 'sandbox lose-metastore --keep 1'],
+  ])('resumes `%s` from the registers that the last release had saved', async (command, accident) => {
+    const dir = await temporaryDir();
+    const old = new Operator(await Build.ofCommit(LAST_RELEASE), dir);
+    const current = new Operator(new Build(CHECKOUT), dir);
+    await startRestate(old);
+    await old.run(accident);
+    const line = `${command} --accept-unproven cluster --apply --yes`;
+    expect(await old.killAtRecord(line, 1, '"result"')).toBe(true);
+    const { runId } = (await current.json('runs list')).runs.at(-1);
+    const { results } = await current.json(`runs resume ${runId}`, 0, 3);
+    expect(results).toMatchObject([{ writable: true }, { writable: true }]);
+    await current.run('sandbox load --entries 5');
+    await current.run('sandbox load --check');
   });
 });

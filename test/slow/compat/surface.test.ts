@@ -11,13 +11,14 @@ import { listMetrics } from '../../../src/engines/common/follow/metrics.ts';
 import { openApiDocument } from '../../../src/log/server/http/openapi.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { Build, CHECKOUT, Operator } from '../../support/compat/build.ts';
-import { DIFFERENCES } from '../../support/compat/differences.ts';
-import { RELEASES, readRecord } from '../../support/compat/fixtures.ts';
+import { DIFFERENCES, selectPromised } from '../../support/compat/differences.ts';
+import { readRecord } from '../../support/compat/fixtures.ts';
 import { findBreaks } from '../../support/compat/shapes.ts';
 import * as surface from '../../support/compat/surface.ts';
+import { LAST_RELEASE } from '../../support/compat/upgrade.ts';
 import { runMain } from '../../support/inProcess.ts';
 
-/** The current code must still offer everything that a release offered. Additions never fail these tests. */
+/** The current code must still offer everything that the last release offered. Additions never fail these tests. */
 
 const checkout = new Build(CHECKOUT);
 const stdoutOf = async (args: string[]) => (await runMain(args)).stdout;
@@ -83,15 +84,6 @@ function spellings(usage: string): string[][] {
  * release did.
  */
 function checkCommandLine(command: string[], flag: string[]): string[] {
-  const key = JSON.stringify([command, flag]);
-  if (!checkedLines.has(key)) checkedLines.set(key, parseAndCompare(command, flag));
-  return checkedLines.get(key);
-}
-
-/** The releases share most of their command lines. */
-const checkedLines = new Map<string, string[]>();
-
-function parseAndCompare(command: string[], flag: string[]): string[] {
   const line = [...command, ...flag];
   try {
     const { invocation } = parseCommandLine(COMMAND_TABLE, line, { version: '0', columns: 80 });
@@ -103,10 +95,10 @@ function parseAndCompare(command: string[], flag: string[]): string[] {
   }
 }
 
-describe.each(RELEASES)('the interface of %s', (release) => {
-  const record = readRecord(release);
+describe('the interface of the last release', () => {
+  const record = readRecord(LAST_RELEASE);
   const recorded = record.surface;
-  const unlisted = (breaks: readonly string[]) => missing(breaks, DIFFERENCES[release] ?? []);
+  const unlisted = (breaks: readonly string[]) => missing(breaks, DIFFERENCES);
 
   test('every command accepts its arguments and flags', () => {
     const { '': globals = [], ...commands } = recorded.commands;
@@ -150,7 +142,7 @@ describe.each(RELEASES)('the interface of %s', (release) => {
   });
 
   test('JSON documents, the configuration and HTTP bodies keep their fields and types', () => {
-    const breaks = Object.entries(record.shapes).flatMap(([name, before]) => {
+    const breaks = Object.entries(selectPromised(record.shapes)).flatMap(([name, before]) => {
       const now = shapes[name];
       const direction = name === 'config' || name.includes(' request ') ? 'input' : 'output';
       return now === undefined ? `${name} was removed` : findBreaks(before, now, direction, `${name} `);
@@ -178,12 +170,12 @@ describe.each(RELEASES)('the interface of %s', (release) => {
     }
   });
 
-  test.runIf(record.types !== undefined)('a program that uses the library still compiles', async () => {
-    const dir = join(CHECKOUT, '.cache/compat', release);
+  test('a program that uses the library still compiles', async () => {
+    const dir = join(CHECKOUT, '.cache/compat', LAST_RELEASE);
     await mkdir(dir, { recursive: true });
-    await writeFile(join(dir, 'before.d.ts'), record.types ?? '');
+    await writeFile(join(dir, 'before.d.ts'), record.types);
     await writeFile(join(dir, 'now.d.ts'), await readFile(join(CHECKOUT, 'dist/client/api.d.ts')));
-    await writeFile(join(dir, 'program.ts'), writeTypeChecks(record.types ?? ''));
+    await writeFile(join(dir, 'program.ts'), writeTypeChecks(record.types));
     const flags =
       '--ignoreConfig --noEmit --strict --types node --module nodenext --lib es2023,esnext.disposable'.split(
         ' ',

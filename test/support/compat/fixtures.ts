@@ -15,13 +15,19 @@ const RECORDS = join(CHECKOUT, 'test/support/compat/releases');
 /** Every recorded release. The tests pick up a new record without being edited. */
 export const RELEASES = readdirSync(RECORDS);
 
-export function readRecord(release: string): { surface: Surface; shapes: Shapes; types?: string } {
+/** Lists the releases that have written this fixture. */
+export function listWriters(fixture: string): string[] {
+  return RELEASES.filter((release) => existsSync(join(RECORDS, release, `${fixture}.br`)));
+}
+
+/** Only the record of the last release has an interface. */
+export function readRecord(release: string): { surface: Surface; shapes: Shapes; types: string } {
   const path = (name: string) => join(RECORDS, release, name);
   const lines = readFileSync(path('shapes.jsonl'), 'utf8').trimEnd().split('\n');
   return {
     surface: JSON.parse(readFileSync(path('surface.json'), 'utf8')),
     shapes: Object.fromEntries(lines.map((line) => JSON.parse(line))),
-    ...(existsSync(path('api.d.ts.txt')) && { types: readFileSync(path('api.d.ts.txt'), 'utf8') }),
+    types: readFileSync(path('api.d.ts.txt'), 'utf8'),
   };
 }
 
@@ -63,15 +69,19 @@ export async function openFixture(release: string, name: string): Promise<Curren
   const free = await freePorts(recorded.length);
   for (const [index, file] of settings.entries()) {
     const text = texts[index]?.replace(PORT, (port) => String(free[recorded.indexOf(port)])) ?? '';
-    await writeFile(join(dir, file), text.replaceAll(FIXTURE_DIR, dir));
+    await writeFile(join(dir, file), text.replace(new RegExp(`${FIXTURE_DIR}(-${name})?`, 'g'), dir));
   }
   return new CurrentOperator(dir);
 }
 
 /** Unpacks a cluster and starts the current servers on its data. */
-export async function startFixture(release: string, name: string): Promise<CurrentOperator> {
+export async function startFixture(
+  release: string,
+  name: string,
+  members = 's1 s2 s3 s4 m1',
+): Promise<CurrentOperator> {
   const operator = await openFixture(release, name);
   for (const empty of ['run', 'output']) await mkdir(join(operator.dir, empty));
-  await operator.run('sandbox start s1 s2 s3 s4 m1');
+  await operator.run(`sandbox start ${members}`);
   return operator;
 }

@@ -8,8 +8,8 @@ import * as history from './history.ts';
 export const LAST_RELEASE = 'bf3ed296';
 export const SERVERS = ['s1', 's2', 's3', 's4'];
 
-export async function startRelease(release: string, metaStore = 'file') {
-  const build = await Build.ofCommit(release);
+export async function startLastRelease(metaStore = 'file') {
+  const build = await Build.ofCommit(LAST_RELEASE);
   const dir = await temporaryDir();
   const [old, current] = [new Operator(build, dir), new Operator(new Build(CHECKOUT), dir)];
   await history.startLoaded(old, metaStore);
@@ -22,10 +22,9 @@ export function inBackground(operator: Operator, line: string) {
   return running;
 }
 
-/** Releases up to 3c403f12 print `over` instead of `cleared`. */
 function isMetaStoreFailing(follower: Running): boolean {
   const count = (pattern: RegExp) => follower.output().match(pattern)?.length ?? 0;
-  return count(/ALARM metaStoreFailing/g) > count(/(cleared|over): metaStoreFailing/g);
+  return count(/ALARM metaStoreFailing/g) > count(/cleared: metaStoreFailing/g);
 }
 
 const countAcknowledged = async ({ dir }: Operator) =>
@@ -51,8 +50,8 @@ export async function restart(operator: Operator, id: string) {
 /**
  * Follows docs/reference/upgrade.md while a client of the release appends, and checks that nothing is lost.
  */
-export async function upgradeUnderLoad(release: string, metaStore: string) {
-  const { old, current } = await startRelease(release, metaStore);
+export async function upgradeUnderLoad(metaStore: string) {
+  const { old, current } = await startLastRelease(metaStore);
   await history.loseMetaStore(old);
   await old.run('apply DIR/plans/rebuild-metastore.json --yes');
   await history.damageAndLeaveRunOpen(old);
@@ -106,5 +105,5 @@ export async function upgradeUnderLoad(release: string, metaStore: string) {
   await current.run('backup --data');
   await current.run('backups verify --data');
   expect(await current.json('verify')).toMatchObject({ verdict: 'ok' });
-  console.log(`${release}, ${metaStore}: ${checked} acknowledged entries, none lost`);
+  console.log(`${LAST_RELEASE}, ${metaStore}: ${checked} acknowledged entries, none lost`);
 }

@@ -1,0 +1,20 @@
+import { expect } from 'vitest';
+import type { Operator } from './build.ts';
+import { ENTRIES, TRIMMED } from './history.ts';
+
+/** The checks that the fixtures of `history.ts` must pass. */
+
+export async function expectAllEntries(operator: Operator) {
+  const verdict = await operator.json('verify --acked DIR/acked.jsonl');
+  expect(verdict).toMatchObject({ ok: true, checked: ENTRIES, trimmed: TRIMMED });
+}
+
+/** Every run is listed, and is shown with its plan. */
+export async function expectRuns(operator: Operator) {
+  const { runs } = await operator.json('runs list');
+  expect(runs.map(({ state }: { state: string }) => state)).toEqual(
+    expect.arrayContaining(['done', 'killed']),
+  );
+  for (const { runId } of runs)
+    expect((await operator.run(`runs show ${runId}`)).stdout).toContain('What will be done');
+}
