@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
+import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib';
 
 /**
  * A directory as one small file: Brotli-compressed JSON that maps each path to its bytes, one character per
@@ -27,14 +27,17 @@ export async function readFiles(
 }
 
 export async function writeArchive(file: string, files: Files): Promise<void> {
-  await writeFile(file, brotliCompressSync(JSON.stringify(files)));
+  // The highest quality takes a minute for files that are compressed already.
+  const params = { [constants.BROTLI_PARAM_QUALITY]: 9 };
+  await writeFile(file, brotliCompressSync(JSON.stringify(files), { params }));
 }
 
 export async function extractArchive(file: string, dir: string): Promise<string[]> {
   const files: Files = JSON.parse(brotliDecompressSync(await readFile(file)).toString());
   for (const [path, { size, bytes }] of Object.entries(files)) {
     await mkdir(dirname(join(dir, path)), { recursive: true });
-    await writeFile(join(dir, path), bytes, 'latin1');
+    // Some fixtures hold private keys, which only their owner may read.
+    await writeFile(join(dir, path), bytes, { encoding: 'latin1', mode: 0o600 });
     await truncate(join(dir, path), size);
   }
   return Object.keys(files);

@@ -69,7 +69,7 @@ export async function openFixture(release: string, name: string): Promise<Curren
   const free = await freePorts(recorded.length);
   for (const [index, file] of settings.entries()) {
     const text = texts[index]?.replace(PORT, (port) => String(free[recorded.indexOf(port)])) ?? '';
-    await writeFile(join(dir, file), text.replace(new RegExp(`${FIXTURE_DIR}(-${name})?`, 'g'), dir));
+    await writeFile(join(dir, file), text.replace(new RegExp(`${FIXTURE_DIR}[\\w.-]*`, 'g'), dir));
   }
   return new CurrentOperator(dir);
 }

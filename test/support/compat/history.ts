@@ -1,6 +1,8 @@
-import { mkdir, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Operator } from './build.ts';
+import { dataFile, openDatabases } from '../../../src/log/server/lmdb/open.ts';
+import { readOwner } from '../../../src/log/server/lmdb/owner.ts';
+import { type Operator, until } from './build.ts';
 
 /** Builds up the history of a cluster, using only the commands of the release under test. */
 
@@ -12,11 +14,6 @@ export const FIXTURE_DIR = '/tmp/vlog-dr-fixture';
 export const ENTRIES = 150;
 export const TRIMMED = 20;
 
-async function offers({ build }: Operator, command: string, word: string): Promise<boolean> {
-  const { stdout } = await build.must([0], [...command.split(' ').filter(Boolean), '--help']);
-  return stdout.includes(word);
-}
-
 /** Starts a native cluster, loads it, trims it and backs up its data. */
 export async function startLoaded(operator: Operator, metaStore = 'file'): Promise<void> {
   await operator.run(`sandbox up --servers 4 --metastore ${metaStore} --repo file://DIR/repository`);
@@ -24,7 +21,7 @@ export async function startLoaded(operator: Operator, metaStore = 'file'): Promi
   await operator.run(`sandbox load --entries ${ENTRIES} --size 40 --reconfigure-every 50`);
   await operator.run(`log trim 1 --to ${TRIMMED} --apply --yes`);
   await operator.run('backup --data');
-  if (await offers(operator, '', 'restore-point')) await operator.run('restore-point create --name saved');
+  await operator.run('restore-point create --name saved');
 }
 
 /** Loses the MetaStore and saves the plans that would rebuild it. */
@@ -64,6 +61,36 @@ export async function damageAndLeaveRunOpen(operator: Operator): Promise<void> {
 }
 
 /**
+ * Kills every LogServer during appends, so that only the append journals hold the last entries. The log also
+ * has a striped loglet.
+ */
+export async function crashUnderLoad(operator: Operator): Promise<void> {
+  const countAcknowledged = async () =>
+    (await readFile(join(operator.dir, 'acked.jsonl'), 'utf8')).split('\n').length;
+  await operator.run('sandbox up --servers 4 --repo file://DIR/repository');
+  await operator.run('reconfigure 1 --stripes 2 --apply --yes');
+  await operator.run('sandbox load --entries 20 --size 40');
+  await operator.run('reconfigure 1 --kind native --apply --yes');
+  const { logServers } = await operator.json('sandbox status');
+  const load = operator.start('sandbox load --forever --size 40');
+  try {
+    await until('acknowledged entries', async () => (await countAcknowledged()) > 200);
+    for (const { pid } of logServers) process.kill(pid, 'SIGKILL');
+  } finally {
+    load.child.kill('SIGKILL');
+    await load.ended;
+  }
+  await operator.run('sandbox down');
+  let marked = 0;
+  for (const { id } of logServers) {
+    const databases = openDatabases(dataFile(join(operator.dir, 'data', id)), true);
+    if (readOwner(databases).journal !== undefined) marked += 1;
+    await databases.root.close();
+  }
+  if (marked < 2) throw new Error('The servers were not using their append journals. Try again.');
+}
+
+/**
  * Produces the backups, plans and journals of a Restate cluster. vlog-dr is not responsible for the
  * compatibility of the nodes' own data.
  */
@@ -88,9 +115,6 @@ export async function saveRestatePlans(operator: Operator): Promise<void> {
   await operator.run(`${rebuild} --apply --yes`, 0, 3);
   await operator.run('seal 0 --plan-out DIR/plans/seal.json');
   await operator.run('reconfigure 0 --apply --yes');
-  if (!(await offers(operator, 'reconfigure', '--lost'))) return;
-  await operator.run('sandbox kill n2 n3');
-  await operator.run('reconfigure 0 --lost n2 --lost n3 --replication 1 --plan-out DIR/plans/forced.json', 3);
 }
 
 async function mustKill(operator: Operator, line: string, record: number, like: string): Promise<void> {
