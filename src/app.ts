@@ -8,7 +8,9 @@ import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.
 import { isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/terminal.ts';
 import { sayingPasteable } from './cli/typed.ts';
 import { filesAt, isThere, openDataDir, readGiven, readInventory } from './cli/userFiles.ts';
-import { COMMAND_TABLE } from './commands.ts';
+import type { App } from './commands/shared/app.ts';
+import { openPlanTarget } from './commands/shared/planTarget.ts';
+import { COMMAND_TABLE } from './commandTable.ts';
 import type { AnyConfig, Config, RestateConfig } from './config/config.ts';
 import { nativeOnly } from './config/parse.ts';
 import { omitUndefined } from './core/compare.ts';
@@ -35,8 +37,6 @@ import { packagePath } from './system/packageFiles.ts';
 import type { Reporter } from './system/ports.ts';
 import { createSpool } from './system/spool.ts';
 import { runSubprocess } from './system/subprocess.ts';
-import type { App } from './verbs/app.ts';
-import { openPlanTarget } from './verbs/planTarget.ts';
 
 type Values = Readonly<Record<string, unknown>>;
 

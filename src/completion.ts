@@ -2,6 +2,7 @@ import type { Command, CommandSpec } from './cli/app.ts';
 import { groupOptions } from './cli/optionGroups.ts';
 import type { Options } from './cli/options.ts';
 import { describeCommand, exitCodesText, GLOBAL_OPTIONS } from './cli/program.ts';
+import type { App } from './commands/shared/app.ts';
 import { ENVIRONMENT } from './config/config.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
@@ -10,7 +11,6 @@ import { listOf } from './core/text.ts';
 import { formatId } from './engines/native/backup/snapshots.ts';
 import { loadPlaybooks } from './guide/library.ts';
 import { SCENARIOS } from './lab/drill/scenarios.ts';
-import type { App } from './verbs/app.ts';
 
 interface Completions {
   /** The words that may follow `vlog-dr`, each with the verbs that may follow it. */

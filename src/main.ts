@@ -1,12 +1,12 @@
 import { type Invocation, parseCommandLine, runInvocation } from './cli/program.ts';
 import type { ProcessIo } from './cli/terminal/terminal.ts';
 import { typedIn } from './cli/typed.ts';
-import { COMMAND_TABLE } from './commands.ts';
+import type { App } from './commands/shared/app.ts';
+import { COMMAND_TABLE } from './commandTable.ts';
 import { ERROR_CATALOGUE, EXIT, type ExitCode } from './core/errorCatalogue.ts';
 import { claimProcess } from './system/ownProcess.ts';
 import { readPackageVersion } from './system/packageFiles.ts';
 import { orInterrupted } from './system/retry.ts';
-import type { App } from './verbs/app.ts';
 
 /** Runs one command line and handles every error. It loads only the modules that the command uses. */
 export async function main(argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
@@ -43,7 +43,7 @@ async function runCommand(app: App, invocation: Invocation<App>): Promise<ExitCo
   const { spec, values } = invocation;
   const isRecovery = !spec.changesOnlyRepository && spec.options?.some(([flags]) => flags === '--apply');
   if (!isRecovery) return await runInvocation(app, invocation);
-  const { withUnusableServers } = await import('./verbs/unusableServers.ts');
+  const { withUnusableServers } = await import('./commands/shared/unusableServers.ts');
   // Without --apply, `verify` prints a report instead of a plan, and names the unusable servers itself.
   const isPlanOnly = values.apply !== true && spec.path !== 'verify';
   return await withUnusableServers(app, runInvocation(app, invocation), isPlanOnly);

@@ -1,5 +1,51 @@
 import { z } from 'zod';
 import type { Command } from './cli/app.ts';
+import { admitResultSchema } from './commands/admit/draft.ts';
+import { backupResultSchema } from './commands/backup/results.ts';
+import { pointTestedSchema } from './commands/backups/testPoint.ts';
+import { restateTestedSchema } from './commands/backups/testRestate.ts';
+import { emptyNodesResultSchema } from './commands/empty-nodes/draft.ts';
+import { fenceResultSchema } from './commands/fence/draft.ts';
+import { forceNewClusterResultSchema } from './commands/force-new-cluster/schema.ts';
+import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './commands/history/results.ts';
+import { initResultSchema } from './commands/init/write.ts';
+import { keyMadeSchema } from './commands/keys/create.ts';
+import { keysRevokeSchema } from './commands/keys/revoke.ts';
+import { keysListSchema } from './commands/keys/signers.ts';
+import {
+  logAppendResultSchema,
+  logCreateResultSchema,
+  logDismissResultSchema,
+  logExportResultSchema,
+  logReadResultSchema,
+  logTailResultSchema,
+  logTrimResultSchema,
+} from './commands/log/results.ts';
+import { rebuildResultSchema } from './commands/rebuild-metastore/native/schema.ts';
+import { registersPlanSchema } from './commands/rebuild-metastore/restate/schema.ts';
+import { reconfigureResultSchema } from './commands/reconfigure/draft.ts';
+import { repairResultSchema } from './commands/repair/native/draft.ts';
+import { restateRepairResultSchema } from './commands/repair/restate/draft.ts';
+import { restoreResultSchema } from './commands/restore/native/log/draft.ts';
+import { restoreAsResultSchema } from './commands/restore/native/past/draft.ts';
+import { restorePointResultSchema } from './commands/restore/native/point/schema.ts';
+import { restoreClusterResultSchema } from './commands/restore/restate/repository/draft.ts';
+import { restoreStateResultSchema } from './commands/restore/restate/state/schema.ts';
+import { resumedSubscriptionsSchema } from './commands/restore/restate/subscriptions.ts';
+import {
+  pointCreatedSchema,
+  pointReleasedSchema,
+  pointShownSchema,
+  pointsListSchema,
+  pointsVerifiedSchema,
+} from './commands/restore-point/results.ts';
+import { retireResultSchema } from './commands/retire/draft.ts';
+import { runResultSchema, runsResultSchema } from './commands/runs/command.ts';
+import { sealResultSchema } from './commands/seal/native/draft.ts';
+import { endLogPlanSchema } from './commands/seal/restate/draft.ts';
+import type { App } from './commands/shared/app.ts';
+import { severalLogsResultDocumentSchema } from './commands/shared/savedPlans.ts';
+import { abandonResultSchema, promoteResultSchema, standbyStatusSchema } from './commands/standby/schema.ts';
 import { configJsonSchema } from './config/schema.ts';
 import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
@@ -43,52 +89,6 @@ import {
   sandboxVerbSchema,
 } from './lab/sandbox/results.ts';
 import { plannedResult } from './plans/plan.ts';
-import { admitResultSchema } from './verbs/admit/draft.ts';
-import type { App } from './verbs/app.ts';
-import { backupResultSchema } from './verbs/backup/results.ts';
-import { pointTestedSchema } from './verbs/backups/testPoint.ts';
-import { restateTestedSchema } from './verbs/backups/testRestate.ts';
-import { emptyNodesResultSchema } from './verbs/empty-nodes/draft.ts';
-import { fenceResultSchema } from './verbs/fence/draft.ts';
-import { forceNewClusterResultSchema } from './verbs/force-new-cluster/schema.ts';
-import { historyDiffSchema, historyQuerySchema, historyShowSchema } from './verbs/history/results.ts';
-import { initResultSchema } from './verbs/init/write.ts';
-import { keyMadeSchema } from './verbs/keys/create.ts';
-import { keysRevokeSchema } from './verbs/keys/revoke.ts';
-import { keysListSchema } from './verbs/keys/signers.ts';
-import {
-  logAppendResultSchema,
-  logCreateResultSchema,
-  logDismissResultSchema,
-  logExportResultSchema,
-  logReadResultSchema,
-  logTailResultSchema,
-  logTrimResultSchema,
-} from './verbs/log/results.ts';
-import { rebuildResultSchema } from './verbs/rebuild-metastore/native/schema.ts';
-import { registersPlanSchema } from './verbs/rebuild-metastore/restate/schema.ts';
-import { reconfigureResultSchema } from './verbs/reconfigure/draft.ts';
-import { repairResultSchema } from './verbs/repair/native/draft.ts';
-import { restateRepairResultSchema } from './verbs/repair/restate/draft.ts';
-import { restoreResultSchema } from './verbs/restore/native/log/draft.ts';
-import { restoreAsResultSchema } from './verbs/restore/native/past/draft.ts';
-import { restorePointResultSchema } from './verbs/restore/native/point/schema.ts';
-import { restoreClusterResultSchema } from './verbs/restore/restate/repository/draft.ts';
-import { restoreStateResultSchema } from './verbs/restore/restate/state/schema.ts';
-import { resumedSubscriptionsSchema } from './verbs/restore/restate/subscriptions.ts';
-import {
-  pointCreatedSchema,
-  pointReleasedSchema,
-  pointShownSchema,
-  pointsListSchema,
-  pointsVerifiedSchema,
-} from './verbs/restore-point/results.ts';
-import { retireResultSchema } from './verbs/retire/draft.ts';
-import { runResultSchema, runsResultSchema } from './verbs/runs/command.ts';
-import { severalLogsResultDocumentSchema } from './verbs/savedPlans.ts';
-import { sealResultSchema } from './verbs/seal/native/draft.ts';
-import { endLogPlanSchema } from './verbs/seal/restate/draft.ts';
-import { abandonResultSchema, promoteResultSchema, standbyStatusSchema } from './verbs/standby/schema.ts';
 
 /** `rebuild-metastore` and `force-new-cluster` of a Restate cluster. */
 const registersResultSchema = plannedResult(registersPlanSchema.shape, {

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { request } from 'undici';
+import type { App } from './commands/shared/app.ts';
 import type { CredentialFiles } from './config/config.ts';
 import { causeOf, DrError } from './core/errors.ts';
 import { clusterId, serverId } from './core/ids.ts';
@@ -29,7 +30,6 @@ import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
 import { withOutsideDispatcher } from './system/proxyDispatcher.ts';
 import { readSecretFile } from './system/secretFile.ts';
-import type { App } from './verbs/app.ts';
 
 interface ServerOutput {
   readonly reporter: Reporter;

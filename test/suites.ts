@@ -28,8 +28,8 @@ export function listFiles(suite: Suite): string[] {
 /** The extended suite runs these tests a second time, with etcd as the MetaStore. */
 export const AGAIN_ON_ETCD = [
   'slow/cli/nonsense.test.ts',
-  'slow/verbs/advice.test.ts',
-  'slow/verbs/rebuild-metastore/lostMetaStore.test.ts',
+  'slow/commands/advice.test.ts',
+  'slow/commands/rebuild-metastore/lostMetaStore.test.ts',
 ];
 
 /**
@@ -45,9 +45,9 @@ export const VARIATIONS: Readonly<Record<string, readonly string[]>> = {
   ],
   // The drill and `rebuild-metastore/lostMetaStore` always run.
   'a native rebuild': [
-    'slow/verbs/rebuild-metastore/evidence.test.ts',
-    'slow/verbs/rebuild-metastore/halfDone.test.ts',
-    'slow/verbs/rebuild-metastore/returned.test.ts',
+    'slow/commands/rebuild-metastore/evidence.test.ts',
+    'slow/commands/rebuild-metastore/halfDone.test.ts',
+    'slow/commands/rebuild-metastore/returned.test.ts',
   ],
   'an interrupted command': [
     'slow/project/faults/rebuild.test.ts',

@@ -1,9 +1,9 @@
+import { nextAfterAssess } from '../commands/assess/text.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { isDivergence } from '../core/findings/divergence.ts';
 import { findRemedy, isDiagnostic } from '../core/findings/remedies.ts';
 import { listOf } from '../core/text.ts';
-import { nextAfterAssess } from '../verbs/assess/text.ts';
 import { fitting, reasonsFor } from './choose.ts';
 import type { Playbook } from './format.ts';
 

@@ -1,10 +1,10 @@
 import { stringify } from 'yaml';
 import type { Command } from '../cli/app.ts';
+import type { App } from '../commands/shared/app.ts';
 import { problemLine } from '../config/problems.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
 import { listOf } from '../core/text.ts';
-import type { App } from '../verbs/app.ts';
 import { answersOf } from './ask.ts';
 import { chooseForFinding } from './choose.ts';
 import { createRunner } from './commandRunner.ts';

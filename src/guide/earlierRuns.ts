@@ -1,7 +1,7 @@
+import type { App } from '../commands/shared/app.ts';
 import { ignoreDrError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
-import type { App } from '../verbs/app.ts';
 import { reasonsFor } from './choose.ts';
 import type { Playbook } from './format.ts';
 import { eventsIn, runCommand } from './session.ts';

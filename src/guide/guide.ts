@@ -1,5 +1,8 @@
 import type { Command } from '../cli/app.ts';
 import type { Options } from '../cli/options.ts';
+import { chooseExit } from '../commands/assess/command.ts';
+import { withUnfinishedRun } from '../commands/assess/unfinishedRun.ts';
+import type { App } from '../commands/shared/app.ts';
 import type { AnyConfig } from '../config/config.ts';
 import { nextCommand } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
@@ -10,9 +13,6 @@ import { needsNewStart } from '../core/findings/native/checks/clusterLost.ts';
 import { adviseOnSilentNodes } from '../core/findings/restate/silentNodes.ts';
 import { capital, inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
-import type { App } from '../verbs/app.ts';
-import { chooseExit } from '../verbs/assess/command.ts';
-import { withUnfinishedRun } from '../verbs/assess/unfinishedRun.ts';
 import { adviseBeforePlaybook, adviseWithoutPlaybook, blocksPlaybooks } from './advice.ts';
 import { comesBefore, fitting, reasonsFor } from './choose.ts';
 import { type CliRunner, createRunner } from './commandRunner.ts';

@@ -1,10 +1,10 @@
+import type { App } from '../commands/shared/app.ts';
 import { clusterIdIn } from '../config/config.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import type { JournalRecord } from '../runs/journal.ts';
 import type { OpenRun } from '../runs/store.ts';
-import type { App } from '../verbs/app.ts';
 import { hasBegun } from './applyPlanned.ts';
 import { askFor, decide } from './ask.ts';
 import { unmet } from './conditions.ts';

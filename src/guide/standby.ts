@@ -1,8 +1,8 @@
+import type { App } from '../commands/shared/app.ts';
 import type { AnyConfig } from '../config/config.ts';
 import { causeOf, isFailure } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { readState } from '../engines/restate/standby/state.ts';
-import type { App } from '../verbs/app.ts';
 
 /**
  * Returns the configuration file of a lost cluster's standby, if that standby answers and follows this

@@ -1,9 +1,9 @@
 import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
+import type { App } from '../commands/shared/app.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { usageError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
-import type { App } from '../verbs/app.ts';
 import { adviseAfterPlaybook } from './advice.ts';
 import { answerKey } from './ask.ts';
 import { assertFits, NO_ANSWERS } from './choose.ts';

@@ -1,10 +1,10 @@
+import { assess } from '../../src/commands/assess/native.ts';
 import { toJson } from '../../src/core/codec/common.ts';
 import type { NextCommand } from '../../src/core/commandLine.ts';
 import type { Assessment } from '../../src/core/findings/assessment.ts';
 import { compareMoments } from '../../src/core/generation.ts';
 import type { LogId, Position } from '../../src/core/ids.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
-import { assess } from '../../src/verbs/assess/native.ts';
 import type { World } from './sim/world.ts';
 import { type Typist, typed } from './typed.ts';
 import { type Caches, expected, pause, readAll, recordAppend } from './workload.ts';

@@ -1,3 +1,7 @@
+import { applyRebuild } from '../../src/commands/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../src/commands/rebuild-metastore/native/plan.ts';
+import type { RebuildPlan } from '../../src/commands/rebuild-metastore/native/schema.ts';
+import { planSchema } from '../../src/commands/rebuild-metastore/native/schema.ts';
 import { toJson } from '../../src/core/codec/common.ts';
 import { DrError, isPortError, type PortError } from '../../src/core/errors.ts';
 import { type LogId, type LogletId, recoveryId } from '../../src/core/ids.ts';
@@ -6,10 +10,6 @@ import type { LogResult } from '../../src/core/reconstruct/rebuild.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe/observe.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import { createJournal, type JournalRecord } from '../../src/runs/journal.ts';
-import { applyRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRebuild } from '../../src/verbs/rebuild-metastore/native/plan.ts';
-import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/native/schema.ts';
-import { planSchema } from '../../src/verbs/rebuild-metastore/native/schema.ts';
 import type { SimProcess } from './sim/simProcess.ts';
 import type { World } from './sim/world.ts';
 import type { Caches } from './workload.ts';

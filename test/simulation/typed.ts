@@ -1,11 +1,11 @@
+import { applyDismiss, planDismiss } from '../../src/commands/log/dismissal.ts';
+import { selectLogs } from '../../src/commands/shared/severalLogs.ts';
 import { expandAll } from '../../src/core/consent.ts';
 import { backupNow } from '../../src/engines/native/backup/backupChains.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { verify } from '../../src/engines/native/verify/verify.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import type { Journal } from '../../src/runs/journal.ts';
-import { applyDismiss, planDismiss } from '../../src/verbs/log/dismissal.ts';
-import { selectLogs } from '../../src/verbs/severalLogs.ts';
 import { exportInMemory } from '../support/memory/exports.ts';
 import type { Chore } from './chores.ts';
 import { admit, chore, fence, reconfigure, repair, seal } from './chores.ts';

@@ -1,8 +1,8 @@
+import { assessText, nextAfterAssess } from '../../src/commands/assess/text.ts';
 import { nextCommand } from '../../src/core/commandLine.ts';
 import type { Assessment } from '../../src/core/findings/assessment.ts';
 import { logId } from '../../src/core/ids.ts';
 import { withNext } from '../../src/core/text.ts';
-import { assessText, nextAfterAssess } from '../../src/verbs/assess/text.ts';
 
 /** Returns an assessment that has this text in every field that can hold text from an external source. */
 export function saying(text: string): Assessment {

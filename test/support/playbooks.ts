@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { COMMAND_TABLE } from '../../src/commands.ts';
+import { COMMAND_TABLE } from '../../src/commandTable.ts';
 import type { Playbook } from '../../src/guide/format.ts';
 import { playbookCommands } from '../../src/guide/library.ts';
 import { parsePlaybook } from '../../src/guide/parse.ts';

@@ -1,6 +1,6 @@
 import { parseCommandLine } from '../../src/cli/program.ts';
 import { typedIn } from '../../src/cli/typed.ts';
-import { COMMAND_TABLE } from '../../src/commands.ts';
+import { COMMAND_TABLE } from '../../src/commandTable.ts';
 
 /** Matches a placeholder that the reader must fill in, such as `LOG`, `NEW_DIRECTORY` or `ID…`. */
 const PLACEHOLDER = /^(?:\w+=)?[A-Z][A-Z_]+…?$/;

@@ -1,12 +1,12 @@
+import { applyRebuild } from '../../src/commands/rebuild-metastore/native/apply.ts';
+import { planRebuild } from '../../src/commands/rebuild-metastore/native/plan.ts';
+import type { RebuildPlan } from '../../src/commands/rebuild-metastore/native/schema.ts';
 import { recoveryId } from '../../src/core/ids.ts';
 import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe/observe.ts';
 import type { MetaStore } from '../../src/log/metaStore.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
-import { applyRebuild } from '../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRebuild } from '../../src/verbs/rebuild-metastore/native/plan.ts';
-import type { RebuildPlan } from '../../src/verbs/rebuild-metastore/native/schema.ts';
 import { CLUSTER_ID, type TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';
 import { memoryJournal } from './memoryJournal.ts';

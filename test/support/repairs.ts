@@ -1,17 +1,17 @@
+import { applyAdmit, observeAdmit } from '../../src/commands/admit/apply.ts';
+import { planAdmit } from '../../src/commands/admit/plan.ts';
+import { applyRepair } from '../../src/commands/repair/native/apply.ts';
+import type { RepairPlan } from '../../src/commands/repair/native/draft.ts';
+import { planRepair } from '../../src/commands/repair/native/plan.ts';
+import { applyRestore } from '../../src/commands/restore/native/log/apply.ts';
+import { observeAndPlan } from '../../src/commands/restore/native/log/plan.ts';
+import { decodePlanFile } from '../../src/commands/shared/savedPlans.ts';
 import { NO_EVIDENCE } from '../../src/core/evidence.ts';
 import { type ServerId, serverId } from '../../src/core/ids.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../src/engines/native/observe/clusterState.ts';
 import { encodePlanFile } from '../../src/plans/file.ts';
 import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
-import { applyAdmit, observeAdmit } from '../../src/verbs/admit/apply.ts';
-import { planAdmit } from '../../src/verbs/admit/plan.ts';
-import { applyRepair } from '../../src/verbs/repair/native/apply.ts';
-import type { RepairPlan } from '../../src/verbs/repair/native/draft.ts';
-import { planRepair } from '../../src/verbs/repair/native/plan.ts';
-import { applyRestore } from '../../src/verbs/restore/native/log/apply.ts';
-import { observeAndPlan } from '../../src/verbs/restore/native/log/plan.ts';
-import { decodePlanFile } from '../../src/verbs/savedPlans.ts';
 import { LOG, type TestCluster } from './cluster.ts';
 import { memoryJournal } from './memoryJournal.ts';
 

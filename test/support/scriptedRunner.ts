@@ -1,3 +1,4 @@
+import { type AnyPlan, loadKind } from '../../src/commands/shared/savedPlans.ts';
 import { DrError } from '../../src/core/errors.ts';
 import type { Assessment } from '../../src/core/findings/assessment.ts';
 import { groupByCause } from '../../src/core/findings/causes.ts';
@@ -8,7 +9,6 @@ import { type PlaybookEvent, Progress } from '../../src/guide/progress.ts';
 import { type Ended, walk } from '../../src/guide/session.ts';
 import { findRequirements } from '../../src/plans/requirements.ts';
 import type { GuidedReply } from '../../src/system/ports.ts';
-import { type AnyPlan, loadKind } from '../../src/verbs/savedPlans.ts';
 
 /** Returns an assessment of one log on three servers, with these findings. */
 export function seen(

@@ -1,7 +1,7 @@
+import type { AnyPlan } from '../../commands/shared/savedPlans.ts';
 import type { Playbook } from '../../guide/format.ts';
 import { listEvents } from '../../guide/progress.ts';
 import type { JournalRecord } from '../../runs/journal.ts';
-import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import { detect, findOperator, recover } from './recovery.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 import { longestSilence, type Oracle, PROVEN, statedLoss, type Told, toVerdict, worst } from './truth.ts';

@@ -1,6 +1,9 @@
 import { join } from 'node:path';
 import { Options } from '../../cli/options.ts';
 import { unattendedPrompter } from '../../cli/terminal/prompter.ts';
+import { readFinalVerdict } from '../../commands/rebuild-metastore/restate/calculatedEnds.ts';
+import type { App } from '../../commands/shared/app.ts';
+import { type AnyPlan, decodePlanFile } from '../../commands/shared/savedPlans.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { NO_ANSWERS } from '../../guide/choose.ts';
 import { createRunner } from '../../guide/commandRunner.ts';
@@ -11,9 +14,6 @@ import type { AnswersFile } from '../../guide/progress.ts';
 import { beginPlaybook } from '../../guide/session.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
-import type { App } from '../../verbs/app.ts';
-import { readFinalVerdict } from '../../verbs/rebuild-metastore/restate/calculatedEnds.ts';
-import { type AnyPlan, decodePlanFile } from '../../verbs/savedPlans.ts';
 import { paths } from '../sandbox/layout.ts';
 import type { DrillStage, Operator, ScenarioOn } from './scenario.ts';
 

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import type { App } from '../../commands/shared/app.ts';
 import type { Config, RestateConfig } from '../../config/config.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { asFailure, type DrError, usageError } from '../../core/errors.ts';
@@ -7,7 +8,6 @@ import { durationText, folded } from '../../core/text.ts';
 import { type Rehearsal, rehearse } from '../../engines/doctor/rehearsal.ts';
 import { type DoctorCheck, doctorResultSchema, failed, passed, warned } from '../../engines/doctor/result.ts';
 import { recordRehearsal, rehearsalOutcomeSchema } from '../../engines/metastore/rehearsalRecord.ts';
-import type { App } from '../../verbs/app.ts';
 import { shadow } from './shadow.ts';
 
 /** The result of `drill shadow --rehearse-metastore`. */

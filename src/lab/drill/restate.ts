@@ -1,3 +1,4 @@
+import type { App } from '../../commands/shared/app.ts';
 import { DrError, isFailure } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
 import { applicationResultSchema } from '../../core/restate/application/application.ts';
@@ -5,7 +6,6 @@ import { plural } from '../../core/text.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil, retry } from '../../system/retry.ts';
-import type { App } from '../../verbs/app.ts';
 import { openSandbox, paths } from '../sandbox/layout.ts';
 import { checkBank, describeCheck } from '../sandbox/restate/bank/check.ts';
 import { Bank } from '../sandbox/restate/bank/client.ts';

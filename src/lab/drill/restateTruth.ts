@@ -1,5 +1,5 @@
+import type { AnyPlan } from '../../commands/shared/savedPlans.ts';
 import { logId } from '../../core/ids.ts';
-import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { Allowance, Judgement } from '../sandbox/restate/bank/judge.ts';
 import { type Claims, findWrongClaims, statedLoss, type Told } from './truth.ts';
 

@@ -1,8 +1,8 @@
+import type { App } from '../../commands/shared/app.ts';
 import type { LogId } from '../../core/ids.ts';
 import type { RestateCluster } from '../../engines/restate/cluster.ts';
 import type { CliRunner } from '../../guide/commandRunner.ts';
 import type { Playbook } from '../../guide/format.ts';
-import type { App } from '../../verbs/app.ts';
 import type { SandboxAccess } from '../sandbox/members.ts';
 import type { Bank } from '../sandbox/restate/bank/client.ts';
 import type { Volumes } from '../sandbox/restate/lostDisks.ts';

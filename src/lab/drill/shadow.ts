@@ -1,4 +1,6 @@
 import { z } from 'zod';
+import { planRebuild } from '../../commands/rebuild-metastore/native/plan.ts';
+import type { RebuildPlan } from '../../commands/rebuild-metastore/native/schema.ts';
 import type { Chain, Segment } from '../../core/chain.ts';
 import { type Frozen, logIdSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { type LogId, recoveryId } from '../../core/ids.ts';
@@ -7,8 +9,6 @@ import { folded, names, plural } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
-import { planRebuild } from '../../verbs/rebuild-metastore/native/plan.ts';
-import type { RebuildPlan } from '../../verbs/rebuild-metastore/native/schema.ts';
 
 /**
  * Simulates losing the MetaStore now, with no backup. It rebuilds the chains from the LogServers alone into a

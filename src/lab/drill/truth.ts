@@ -1,10 +1,10 @@
+import type { AnyPlan } from '../../commands/shared/savedPlans.ts';
 import { type Span, spanAt, union } from '../../core/archive.ts';
 import { hasConsent } from '../../core/consent.ts';
 import { assertNever } from '../../core/errors.ts';
 import { isWithin, type Verdict } from '../../core/evidence.ts';
 import type { Interval, LogId, Position } from '../../core/ids.ts';
 import { inflect, listOf, plural } from '../../core/text.ts';
-import type { AnyPlan } from '../../verbs/savedPlans.ts';
 import type { DrillResult } from './result.ts';
 
 /** Ordered from worst to best. The verdict of a drill is that of its worst plan. */

@@ -1,10 +1,10 @@
+import type { App } from '../../commands/shared/app.ts';
 import { attempt, isPortError } from '../../core/errors.ts';
 import { type ServerId, serverId } from '../../core/ids.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { exists } from '../../system/durableFile.ts';
-import type { App } from '../../verbs/app.ts';
 import { startEtcdMember } from './etcd.ts';
 import { metaStoreDataOf, openSandbox, paths, requireMember, type Startable } from './layout.ts';
 import { startProcess } from './processes.ts';

@@ -1,6 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { stringify } from 'yaml';
+import type { App } from '../../commands/shared/app.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { zoneOf } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
@@ -13,7 +14,6 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { exists, makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
 import { freePorts } from '../../system/network.ts';
-import type { App } from '../../verbs/app.ts';
 import { memberIds, openSandbox, paths, type Sandbox, saveSandbox, urlOf } from './layout.ts';
 import { accessSandbox, type SandboxAccess, startableSandbox } from './members.ts';
 import { configureMetaStore, METASTORES, type MetaStoreKind } from './metaStores.ts';

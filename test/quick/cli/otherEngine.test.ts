@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import type { Engine } from '../../../src/cli/declarations.ts';
 import { findEngine } from '../../../src/cli/otherEngine.ts';
 import { parseCommandLine, runInvocation } from '../../../src/cli/program.ts';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 
 /** Returns the flags that are warned of before the command starts. */

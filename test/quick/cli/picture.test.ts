@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ChainFacts, chainPicture } from '../../../src/cli/picture/picture.ts';
 import { pictureText } from '../../../src/cli/picture/text.ts';
-import { chainFigure, listBlocks } from '../../../src/verbs/assess/page/figures.ts';
+import { chainFigure, listBlocks } from '../../../src/commands/assess/page/figures.ts';
 
 /** A chain with segments of the given lengths, each with copies on s1 and s2. */
 function chain(lengths: readonly number[], facts: Partial<ChainFacts> = {}): ChainFacts {

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { ERROR_CATALOGUE } from '../../../src/core/errorCatalogue.ts';
 import { commandFor } from '../../../src/core/findings/causes.ts';
 import { EXPLAINED, type FindingCode } from '../../../src/core/findings/finding.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { rebuildText } from '../../../src/verbs/rebuild-metastore/native/text.ts';
+import { rebuildText } from '../../../src/commands/rebuild-metastore/native/text.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 

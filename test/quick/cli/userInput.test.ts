@@ -6,7 +6,7 @@ import { stringify } from 'yaml';
 import { loadConfig } from '../../../src/cli/configFile.ts';
 import { Options } from '../../../src/cli/options.ts';
 import { withCaseHint } from '../../../src/cli/terminal/failure.ts';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { ENVIRONMENT } from '../../../src/config/config.ts';
 import { parseDurability } from '../../../src/core/durability.ts';
 import { DrError } from '../../../src/core/errors.ts';

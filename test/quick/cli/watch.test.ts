@@ -2,8 +2,8 @@ import { PassThrough } from 'node:stream';
 import { expect, test } from 'vitest';
 import { createOutput } from '../../../src/cli/terminal/output.ts';
 import { openTerminal } from '../../../src/cli/terminal/terminal.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
-import { seenSince, watchTexts } from '../../../src/verbs/assess/watch.ts';
+import { assess } from '../../../src/commands/assess/native.ts';
+import { seenSince, watchTexts } from '../../../src/commands/assess/watch.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

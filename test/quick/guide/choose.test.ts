@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { assess } from '../../../src/commands/assess/native.ts';
 import { blocksPlaybooks } from '../../../src/guide/advice.ts';
 import { comesBefore, fitting } from '../../../src/guide/choose.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { operationsOn } from '../../support/recovery.ts';

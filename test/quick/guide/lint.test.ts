@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { playbookCommands } from '../../../src/guide/library.ts';
 import { parsePlaybook } from '../../../src/guide/parse.ts';
 import { shippedText } from '../../support/playbooks.ts';

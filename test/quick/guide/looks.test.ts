@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { Options } from '../../../src/cli/options.ts';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import type { App } from '../../../src/commands/shared/app.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { createRunner } from '../../../src/guide/commandRunner.ts';
-import type { App } from '../../../src/verbs/app.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';
 

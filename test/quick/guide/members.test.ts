@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
+import { assess } from '../../../src/commands/assess/native.ts';
 import { fitting, NO_ANSWERS } from '../../../src/guide/choose.ts';
 import { holds } from '../../../src/guide/conditions.ts';
 import type { MetaStoreHealth } from '../../../src/log/metaStore.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { operationsOn } from '../../support/recovery.ts';

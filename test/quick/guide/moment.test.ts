@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import type { Playbook } from '../../../src/guide/format.ts';
 import { playbookCommands } from '../../../src/guide/library.ts';
 import { parsePlaybook } from '../../../src/guide/parse.ts';

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { parseCommandLine } from '../../../src/cli/program.ts';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { nextCommand, shellWords } from '../../../src/core/commandLine.ts';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import { reportFinding } from '../../../src/core/findings/causes.ts';

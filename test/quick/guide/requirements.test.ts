@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { requirementsWithRebuild } from '../../../src/commands/rebuild-metastore/index.ts';
 import { refusal, usageError } from '../../../src/core/errors.ts';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import { answersOf } from '../../../src/guide/ask.ts';
@@ -6,7 +7,6 @@ import type { Runner } from '../../../src/guide/context.ts';
 import type { Playbook, RunStep } from '../../../src/guide/format.ts';
 import type { PlaybookEvent } from '../../../src/guide/progress.ts';
 import { describeServiceBack } from '../../../src/guide/states.ts';
-import { requirementsWithRebuild } from '../../../src/verbs/rebuild-metastore/index.ts';
 import { shippedPlaybooks } from '../../support/playbooks.ts';
 import { ScriptedHands, seen, walked } from '../../support/scriptedRunner.ts';
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import type { AnyPlan } from '../../../src/commands/shared/savedPlans.ts';
 import { findAllowance, judgeRecovery } from '../../../src/lab/drill/restateTruth.ts';
 import { type Claims, PROVEN } from '../../../src/lab/drill/truth.ts';
 import type { Judgement } from '../../../src/lab/sandbox/restate/bank/judge.ts';
 import type { Payment } from '../../../src/lab/sandbox/restate/bank/ledger.ts';
-import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
 
 const ACCEPTED = { verdict: 'unproven', loss: 'as stated' } as const;
 const payment = { id: 'p1', acknowledgedAt: 7_500 } as Payment;

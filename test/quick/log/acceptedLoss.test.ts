@@ -1,12 +1,12 @@
 import { expect, test } from 'vitest';
+import { assess } from '../../../src/commands/assess/native.ts';
+import { applyRepair } from '../../../src/commands/repair/native/apply.ts';
+import { planRepair } from '../../../src/commands/repair/native/plan.ts';
 import { identityOf } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { deriveState } from '../../../src/core/findings/native/clusterState.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { type ExportSummary, findHeld, heldLines } from '../../../src/engines/native/observe/heldEntries.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
-import { applyRepair } from '../../../src/verbs/repair/native/apply.ts';
-import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { laterGeneration } from '../../support/contract/logServerWorld.ts';
 import { followAdvice, openFindings } from '../../support/followAdvice.ts';

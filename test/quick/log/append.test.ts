@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
+import { assess } from '../../../src/commands/assess/native.ts';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { clusterId } from '../../../src/core/ids.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';

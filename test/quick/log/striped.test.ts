@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { assess } from '../../../src/commands/assess/native.ts';
 import type { Chain } from '../../../src/core/chain.ts';
 import { lastSegment } from '../../../src/core/chain.ts';
 import { packSegments, unpackSegments } from '../../../src/core/codec/packedSegments.ts';
@@ -14,7 +15,6 @@ import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { finalEnd } from '../../../src/log/client/append.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { RestorePoints } from '../../../src/repository/restorePoints.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';

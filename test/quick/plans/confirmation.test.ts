@@ -1,12 +1,12 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { createOutput, lineReporter } from '../../../src/cli/terminal/output.ts';
+import { type AnyPlan, decodePlanFile, loadKind } from '../../../src/commands/shared/savedPlans.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { logId } from '../../../src/core/ids.ts';
 import { applyPlan } from '../../../src/plans/flow.ts';
 import { summarizeSteps } from '../../../src/plans/review.ts';
 import { flattenSteps } from '../../../src/plans/steps.ts';
-import { type AnyPlan, decodePlanFile, loadKind } from '../../../src/verbs/savedPlans.ts';
 import { payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 

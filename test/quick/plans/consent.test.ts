@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
+import { isGiven } from '../../../src/commands/rebuild-metastore/restate/consent.ts';
 import { consentFlagSchema } from '../../../src/core/codec/common.ts';
 import { decodeConsent, encodeConsent, toArguments } from '../../../src/core/consent.ts';
 import { NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { decodeSavedPlan, encodePlanFile } from '../../../src/plans/file.ts';
 import { planHead, withPlanId } from '../../../src/plans/plan.ts';
-import { isGiven } from '../../../src/verbs/rebuild-metastore/restate/consent.ts';
 
 test.each([
   ['--old-metastore-destroyed', { kind: 'old-metastore-destroyed' }],

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { typedIn } from '../../../src/cli/typed.ts';
-import { registersKind } from '../../../src/verbs/rebuild-metastore/restate/plan.ts';
-import { restoreClusterKind } from '../../../src/verbs/restore/restate/repository/plan.ts';
-import { promoteKind } from '../../../src/verbs/standby/plan.ts';
+import { registersKind } from '../../../src/commands/rebuild-metastore/restate/plan.ts';
+import { restoreClusterKind } from '../../../src/commands/restore/restate/repository/plan.ts';
+import { promoteKind } from '../../../src/commands/standby/plan.ts';
 
 const START = 'start n2 with its data, and assess again.';
 

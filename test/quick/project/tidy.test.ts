@@ -103,7 +103,7 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
  */
 const PURE = [
   'src/core/',
-  'src/verbs/',
+  'src/commands/',
   'src/config/members.ts',
   'src/engines/metastore/admin.ts',
   'src/engines/restate/format/',

@@ -1,10 +1,10 @@
+import { planRebuild } from '../../../src/commands/rebuild-metastore/native/plan.ts';
+import type { RebuildPlan } from '../../../src/commands/rebuild-metastore/native/schema.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { recoveryId, type ServerId, type StoreId, serverId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
-import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
-import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { start, wipe } from '../faults.ts';
 import type { MixedCluster } from '../mixed/cluster.ts';

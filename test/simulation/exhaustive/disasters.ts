@@ -1,3 +1,4 @@
+import { draftRebuild } from '../../../src/commands/rebuild-metastore/native/draft.ts';
 import type { Observation, ServerAnswer } from '../../../src/core/evidence.ts';
 import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import {
@@ -13,7 +14,6 @@ import { listServers } from '../../../src/core/knownServers.ts';
 import type { ServerStatus } from '../../../src/core/logletState.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
 import { type Reconstruction, reconstructLog } from '../../../src/core/reconstruct/reconstruct.ts';
-import { draftRebuild } from '../../../src/verbs/rebuild-metastore/native/draft.ts';
 import { isWarnedOf } from '../oracle/missingLog.ts';
 import { findExcuse, findOmitted, type ProvenPlan } from '../oracle/provenLoss.ts';
 import { CLUSTER, type Disk, has, LOG, type Servers, type State, ZONES } from './model.ts';

@@ -1,3 +1,4 @@
+import { assess } from '../../../src/commands/assess/native.ts';
 import { lastSegment, type Segment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Position } from '../../../src/core/ids.ts';
@@ -5,7 +6,6 @@ import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
 import { followAdvice, runCommand } from '../../support/followAdvice.ts';
 import { planned } from '../../support/recovery.ts';
 import { admit } from '../faults.ts';

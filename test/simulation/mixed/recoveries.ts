@@ -1,7 +1,7 @@
+import { applyRetire, observeRetire } from '../../../src/commands/retire/apply.ts';
+import { planRetire } from '../../../src/commands/retire/plan.ts';
 import { type Chain, lastSegment } from '../../../src/core/chain.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
-import { applyRetire, observeRetire } from '../../../src/verbs/retire/apply.ts';
-import { planRetire } from '../../../src/verbs/retire/plan.ts';
 import { seal } from '../chores.ts';
 import { findOmitted } from '../oracle/provenLoss.ts';
 import { recover } from '../recovery.ts';

@@ -1,6 +1,6 @@
+import { draftRestoreCluster } from '../../../src/commands/restore/restate/repository/draft.ts';
 import type { Selection } from '../../../src/core/restate/objects/selection.ts';
 import { durationText } from '../../../src/core/text.ts';
-import { draftRestoreCluster } from '../../../src/verbs/restore/restate/repository/draft.ts';
 
 /** The statements of a plan that excuse a result. Each is looked up in the text that the operator reads. */
 

@@ -1,3 +1,4 @@
+import type { RebuildPlan } from '../../../src/commands/rebuild-metastore/native/schema.ts';
 import type { Chain, SnapshotPolicy } from '../../../src/core/chain.ts';
 import { decodeExportedLine } from '../../../src/core/codec/exportedEntry.ts';
 import type { Location, SuccessorRule } from '../../../src/core/durability.ts';
@@ -21,7 +22,6 @@ import type { LogServer } from '../../../src/log/logServer.ts';
 import type { ChainCache } from '../../../src/log/metaStore.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
-import type { RebuildPlan } from '../../../src/verbs/rebuild-metastore/native/schema.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { memoryExports } from '../../support/memory/exports.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';

@@ -1,8 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { z } from 'zod';
+import { repairResultSchema } from '../../../src/commands/repair/native/draft.ts';
 import { assessmentSchema } from '../../../src/core/findings/assessment.ts';
 import { verificationSchema } from '../../../src/core/verification.ts';
-import { repairResultSchema } from '../../../src/verbs/repair/native/draft.ts';
 import { CliSandbox } from '../../support/cli.ts';
 
 type Printed<S extends z.ZodType> = z.input<S>;

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { CliSandbox } from '../../support/cli.ts';
 import { runMain } from '../../support/inProcess.ts';
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { parseCommandLine } from '../../../src/cli/program.ts';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { ERROR_CATALOGUE } from '../../../src/core/errorCatalogue.ts';
 import { EXPLAINED } from '../../../src/core/findings/finding.ts';
 import { listMetrics } from '../../../src/engines/common/follow/metrics.ts';

@@ -1,4 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import { planAdmit } from '../../../src/commands/admit/plan.ts';
+import { planFence } from '../../../src/commands/fence/plan.ts';
+import { planRebuild } from '../../../src/commands/rebuild-metastore/native/plan.ts';
+import { planReconfigure } from '../../../src/commands/reconfigure/plan.ts';
+import { planRetire } from '../../../src/commands/retire/plan.ts';
+import { planSeal } from '../../../src/commands/seal/native/plan.ts';
+import { anyPlanSchema, decodePlanFile } from '../../../src/commands/shared/savedPlans.ts';
 import { evidenceOptionsSchema, NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
@@ -7,13 +14,6 @@ import { observeReconfigure } from '../../../src/engines/native/reconfigure/obse
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
 import { encodePlanFile } from '../../../src/plans/file.ts';
 import { withPlanId } from '../../../src/plans/plan.ts';
-import { planAdmit } from '../../../src/verbs/admit/plan.ts';
-import { planFence } from '../../../src/verbs/fence/plan.ts';
-import { planRebuild } from '../../../src/verbs/rebuild-metastore/native/plan.ts';
-import { planReconfigure } from '../../../src/verbs/reconfigure/plan.ts';
-import { planRetire } from '../../../src/verbs/retire/plan.ts';
-import { anyPlanSchema, decodePlanFile } from '../../../src/verbs/savedPlans.ts';
-import { planSeal } from '../../../src/verbs/seal/native/plan.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { operationsOn, planned } from '../../support/recovery.ts';
 import { listExamples } from '../../support/schemaExamples.ts';

@@ -1,6 +1,15 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { observeAdmit } from '../../../src/commands/admit/apply.ts';
+import { planAdmit } from '../../../src/commands/admit/plan.ts';
+import { planFence } from '../../../src/commands/fence/plan.ts';
+import { applyRebuild } from '../../../src/commands/rebuild-metastore/native/apply.ts';
+import { planRepair } from '../../../src/commands/repair/native/plan.ts';
+import { observeRetire } from '../../../src/commands/retire/apply.ts';
+import { planRetire } from '../../../src/commands/retire/plan.ts';
+import type { AnyPlan } from '../../../src/commands/shared/savedPlans.ts';
+import { decodePlanFile } from '../../../src/commands/shared/savedPlans.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { parseConfigText } from '../../../src/config/parse.ts';
 import { sha256 } from '../../../src/core/canonical.ts';
 import {
@@ -41,15 +50,6 @@ import {
   savedConfigSchema,
 } from '../../../src/repository/native/snapshots/format.ts';
 import { decodeJournal, encodeLine } from '../../../src/runs/store.ts';
-import { observeAdmit } from '../../../src/verbs/admit/apply.ts';
-import { planAdmit } from '../../../src/verbs/admit/plan.ts';
-import { planFence } from '../../../src/verbs/fence/plan.ts';
-import { applyRebuild } from '../../../src/verbs/rebuild-metastore/native/apply.ts';
-import { planRepair } from '../../../src/verbs/repair/native/plan.ts';
-import { observeRetire } from '../../../src/verbs/retire/apply.ts';
-import { planRetire } from '../../../src/verbs/retire/plan.ts';
-import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
-import { decodePlanFile } from '../../../src/verbs/savedPlans.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../cluster.ts';
 import { MemoryMetaStore } from '../memory/metaStore.ts';
 import { memoryJournal } from '../memoryJournal.ts';

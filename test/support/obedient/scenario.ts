@@ -1,4 +1,4 @@
-import type { AnyPlan } from '../../../src/verbs/savedPlans.ts';
+import type { AnyPlan } from '../../../src/commands/shared/savedPlans.ts';
 
 export type Mishap =
   | 'kill'

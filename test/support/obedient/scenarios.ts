@@ -1,6 +1,6 @@
+import { isRestatePlan } from '../../../src/commands/shared/restatePlanHead.ts';
+import { type AnyPlan, PLAN_KINDS } from '../../../src/commands/shared/savedPlans.ts';
 import type { Plan } from '../../../src/plans/plan.ts';
-import { isRestatePlan } from '../../../src/verbs/restatePlanHead.ts';
-import { type AnyPlan, PLAN_KINDS } from '../../../src/verbs/savedPlans.ts';
 import { NATIVE_SCENARIOS } from './nativeScenarios.ts';
 import { RESTATE_SCENARIOS } from './restateScenarios.ts';
 

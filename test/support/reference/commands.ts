@@ -2,7 +2,7 @@ import type { CommandSpec } from '../../../src/cli/app.ts';
 import type { OptionSpec } from '../../../src/cli/declarations.ts';
 import { groupOptions } from '../../../src/cli/optionGroups.ts';
 import { describeCommand, GLOBAL_OPTIONS } from '../../../src/cli/program.ts';
-import { COMMAND_TABLE } from '../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../src/commandTable.ts';
 import { anchor, code, codeBlock, list, page } from './markdown.ts';
 
 const INTRODUCTION = `\`vlog-dr COMMAND --help\` prints the same text as this page. Results go to stdout, and progress and prompts go to stderr.

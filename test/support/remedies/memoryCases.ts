@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
+import { chooseExit } from '../../../src/commands/assess/command.ts';
+import { assess } from '../../../src/commands/assess/native.ts';
+import { assessText, nextAfterAssess } from '../../../src/commands/assess/text.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
-import { chooseExit } from '../../../src/verbs/assess/command.ts';
-import { assess } from '../../../src/verbs/assess/native.ts';
-import { assessText, nextAfterAssess } from '../../../src/verbs/assess/text.ts';
 import type { CliResult } from '../cli.ts';
 import { payloads, type TestCluster, texts } from '../cluster.ts';
 import { openFindings } from '../followAdvice.ts';

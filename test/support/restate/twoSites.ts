@@ -1,11 +1,11 @@
 import { appendFile, writeFile } from 'node:fs/promises';
 import { onTestFinished, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
+import type { Promoted, PromotePlan } from '../../../src/commands/standby/schema.ts';
 import { GrpcRestateCluster } from '../../../src/engines/restate/restateCluster.ts';
 import { type Sandbox, urlOf } from '../../../src/lab/sandbox/layout.ts';
 import { nodeConfigPath } from '../../../src/lab/sandbox/restate/members.ts';
 import { createSecondSite } from '../../../src/lab/sandbox/restate/secondSite.ts';
-import type { Promoted, PromotePlan } from '../../../src/verbs/standby/schema.ts';
 import { CliSandbox } from '../cli.ts';
 import { validated } from '../inProcess.ts';
 import { realClock } from '../realClock.ts';

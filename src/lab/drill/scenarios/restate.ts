@@ -1,8 +1,8 @@
+import { createPoint } from '../../../commands/restore-point/create.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { patchNodes } from '../../../engines/restate/format/encode.ts';
-import { createPoint } from '../../../verbs/restore-point/create.ts';
 import { settle } from '../../sandbox/restate/settle.ts';
 import { awaitServing } from '../../sandbox/restate/up.ts';
 import { again } from '../restate.ts';

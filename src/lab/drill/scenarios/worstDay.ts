@@ -1,9 +1,9 @@
 import { readFile, rm } from 'node:fs/promises';
 import { Options } from '../../../cli/options.ts';
+import { initCommand } from '../../../commands/init/command.ts';
 import { clusterIdIn } from '../../../config/config.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import { replaceFile } from '../../../system/files.ts';
-import { initCommand } from '../../../verbs/init/command.ts';
 import { paths } from '../../sandbox/layout.ts';
 import { nodeConfigPath } from '../../sandbox/restate/members.ts';
 import type { Operator, RestateScenario, RestateScene } from '../scenario.ts';

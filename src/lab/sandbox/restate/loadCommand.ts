@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
 import type { Options } from '../../../cli/options.ts';
+import type { App } from '../../../commands/shared/app.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { inlineCommand, shellText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
@@ -9,7 +10,6 @@ import { plural } from '../../../core/text.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { rest } from '../../../system/retry.ts';
-import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { type Counters, countersSchema } from '../results.ts';
 import { checkBank, describeCheck } from './bank/check.ts';

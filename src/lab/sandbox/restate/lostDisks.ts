@@ -1,12 +1,12 @@
 import { cp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
+import type { App } from '../../../commands/shared/app.ts';
 import { usageError } from '../../../core/errors.ts';
 import { METADATA_DIRECTORY } from '../../../engines/restate/nodes/dataLayout.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
-import type { App } from '../../../verbs/app.ts';
 import {
   memberIds,
   openSandbox,

@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { request as httpRequest } from 'undici';
+import type { App } from '../../../commands/shared/app.ts';
 import { DrError, ignorePortError, messageOf } from '../../../core/errors.ts';
 import { listJoined } from '../../../core/restate/evidence.ts';
 import { lastReplicated, NODES } from '../../../core/restate/values.ts';
@@ -11,7 +12,6 @@ import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format
 import { replaceFile } from '../../../system/files.ts';
 import { freePorts } from '../../../system/network.ts';
 import { pollUntil } from '../../../system/retry.ts';
-import type { App } from '../../../verbs/app.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { METASTORES } from '../metaStores.ts';
 import type { SandboxState, SandboxStatus } from '../results.ts';

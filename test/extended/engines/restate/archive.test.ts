@@ -1,11 +1,11 @@
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import type { BackupResult } from '../../../../src/commands/backup/results.ts';
 import type { Assessment } from '../../../../src/core/findings/assessment.ts';
 import type { ArchiveReport } from '../../../../src/core/restate/restore/archiveReport.ts';
 import { NODES } from '../../../../src/core/restate/values.ts';
 import { decodeNodes } from '../../../../src/engines/restate/format/decode.ts';
 import { openFileRepository } from '../../../../src/repository/backends/file.ts';
 import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
-import type { BackupResult } from '../../../../src/verbs/backup/results.ts';
 import { needs } from '../../../support/programs.ts';
 import { DataFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import { configureSnapshots, keepSnapshotsInS3 } from '../../../support/restate/partitionSnapshots.ts';

@@ -1,10 +1,10 @@
 import { rm } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
+import type { RegistersPlan } from '../../../../src/commands/rebuild-metastore/restate/schema.ts';
 import type { ApplicationResult } from '../../../../src/core/restate/application/application.ts';
 import { EPOCH_PREFIX } from '../../../../src/core/restate/values.ts';
 import { decodeValue, recordIn } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { listProbes } from '../../../../src/engines/restate/observe/invocations.ts';
-import type { RegistersPlan } from '../../../../src/verbs/rebuild-metastore/restate/schema.ts';
 import { place } from '../../../support/restate/placement.ts';
 import { restatectl } from '../../../support/restate/restatectl.ts';
 import { eventually, expectContinued, RestateSandbox } from '../../../support/restate.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { COMMAND_TABLE } from '../../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../../src/commandTable.ts';
 import type { NextCommand } from '../../../../src/core/commandLine.ts';
 import { EXPLAINED } from '../../../../src/core/findings/finding.ts';
 

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { planRepair } from '../../../../src/commands/repair/native/plan.ts';
 import { spanAt } from '../../../../src/core/archive.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { acceptingLosses } from '../../../../src/core/findings/native/checks/segments.ts';
 import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
 import { logId, logletId, serverId } from '../../../../src/core/ids.ts';
-import { planRepair } from '../../../../src/verbs/repair/native/plan.ts';
 import { CLUSTER, generation, healthyWorld, type World } from '../../../support/evidence.ts';
 import { found, foundAs, look, saidAs, wrong } from './look.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
+import { draftRebuild } from '../../../../src/commands/rebuild-metastore/native/draft.ts';
 import { recoveryId } from '../../../../src/core/ids.ts';
 import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
 import { judgeStores } from '../../../../src/core/siblingCheck.ts';
-import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/draft.ts';
 import {
   FENCEABLE,
   generation,

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { draftRebuild } from '../../../../src/commands/rebuild-metastore/native/draft.ts';
 import type { Durability, SuccessorRule } from '../../../../src/core/durability.ts';
 import type { Observation } from '../../../../src/core/evidence.ts';
 import { logId, recoveryId, serverId } from '../../../../src/core/ids.ts';
 import { listServers } from '../../../../src/core/knownServers.ts';
 import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
-import { draftRebuild } from '../../../../src/verbs/rebuild-metastore/native/draft.ts';
 import { ALL, healthyWorld, rule, World } from '../../../support/evidence.ts';
 
 function plan(observation: Observation) {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { trustedTrim } from '../../../../src/commands/rebuild-metastore/native/assumptions.ts';
 import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
-import { trustedTrim } from '../../../../src/verbs/rebuild-metastore/native/assumptions.ts';
 import { healthyWorld, ids, kinds, LOG, type World } from '../../../support/evidence.ts';
 
 /** A holds the positions below 10, B holds 10 to 20, and C is active with entries up to 30. */

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { planNewEtcd } from '../../../../src/commands/rebuild-metastore/restate/draft.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import type { MemberHost, MemberStatus } from '../../../../src/engines/metastore/admin.ts';
 import { checkMembersStep } from '../../../../src/engines/metastore/newCluster/hosts.ts';
@@ -10,7 +11,6 @@ import {
 import { RejectedCopy } from '../../../../src/engines/metastore/privateProcess.ts';
 import { observeEtcd } from '../../../../src/engines/metastore/restateRemains.ts';
 import { nameClusters } from '../../../../src/log/metastore/etcd/clusterNames.ts';
-import { planNewEtcd } from '../../../../src/verbs/rebuild-metastore/restate/draft.ts';
 
 /** `version` is that of the only register, or 0 if there is none. */
 type Data = { version: number; otherKeys: number };

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { groupOptions } from '../../../../src/cli/optionGroups.ts';
 import { findEngine } from '../../../../src/cli/otherEngine.ts';
-import { COMMAND_TABLE } from '../../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../../src/commandTable.ts';
 import { openApiDocument } from '../../../../src/log/server/http/openapi.ts';
 import { readCommands } from '../../../support/compat/surface.ts';
 import { runMain } from '../../../support/inProcess.ts';

@@ -1,10 +1,10 @@
+import { assess } from '../../../../src/commands/assess/native.ts';
 import { holds } from '../../../../src/core/archive.ts';
 import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
 import { readRegisters } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
 import { listStored } from '../../../../src/repository/native/moments/stored.ts';
-import { assess } from '../../../../src/verbs/assess/native.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { SimMetaStore } from '../../sim/metaStore.ts';
 import { Bucket } from '../bucket.ts';

@@ -1,8 +1,8 @@
+import { assess } from '../../../../src/commands/assess/native.ts';
 import type { ClusterId } from '../../../../src/core/ids.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { formatTime } from '../../../../src/core/moment.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
-import { assess } from '../../../../src/verbs/assess/native.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { SimMetaStore } from '../../sim/metaStore.ts';
 import type { SimProcess } from '../../sim/simProcess.ts';

@@ -1,3 +1,4 @@
+import { assess } from '../../../../src/commands/assess/native.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
@@ -8,7 +9,6 @@ import {
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
 import { closeAbandonedPeriods, pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
-import { assess } from '../../../../src/verbs/assess/native.ts';
 import { Bucket } from '../bucket.ts';
 import { backUp, rebuild } from '../commands.ts';
 import { Site } from '../site.ts';

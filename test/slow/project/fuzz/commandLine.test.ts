@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../../../../src/cli/program.ts';
-import { COMMAND_TABLE } from '../../../../src/commands.ts';
+import { COMMAND_TABLE } from '../../../../src/commandTable.ts';
 import { ERROR_CATALOGUE, type ErrorCode, EXIT } from '../../../../src/core/errorCatalogue.ts';
 import { DrError } from '../../../../src/core/errors.ts';
 import { runMain } from '../../../support/inProcess.ts';

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
+import { assess } from '../../../../src/commands/assess/native.ts';
 import type { PortFailure } from '../../../../src/core/errors.ts';
 import { DrError, PortError } from '../../../../src/core/errors.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
-import { assess } from '../../../../src/verbs/assess/native.ts';
 import { CLUSTER_ID, payloads, TestCluster } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { Dice } from '../../../support/property/history.ts';

@@ -1,8 +1,8 @@
 import { writeFile } from 'node:fs/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
+import type { ForceNewClusterPlan } from '../../../../../src/commands/force-new-cluster/schema.ts';
 import { freePorts } from '../../../../../src/system/network.ts';
-import type { ForceNewClusterPlan } from '../../../../../src/verbs/force-new-cluster/schema.ts';
 import { CliSandbox } from '../../../../support/cli.ts';
 import { assessSandbox } from '../../../../support/lostMember.ts';
 import { describeWith } from '../../../../support/programs.ts';

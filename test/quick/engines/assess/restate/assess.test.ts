@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { assessmentPage } from '../../../../../src/commands/assess/page/page.ts';
+import { nextAfterAssess } from '../../../../../src/commands/assess/text.ts';
 import { toJson } from '../../../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
@@ -8,8 +10,6 @@ import { assessRestate } from '../../../../../src/engines/assess/restate/assess.
 import { examineRestate } from '../../../../../src/engines/doctor/restate.ts';
 import type { NodeControl, RestateCluster } from '../../../../../src/engines/restate/cluster.ts';
 import { SetBackups } from '../../../../../src/repository/restate/registerSets.ts';
-import { assessmentPage } from '../../../../../src/verbs/assess/page/page.ts';
-import { nextAfterAssess } from '../../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
 import { realClock } from '../../../../support/realClock.ts';
 import { FINGERPRINT, REPLICATION } from '../../../../support/restate/evidence.ts';

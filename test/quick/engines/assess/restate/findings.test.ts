@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { assessText } from '../../../../../src/commands/assess/text.ts';
 import { toJson } from '../../../../../src/core/codec/common.ts';
 import { assessmentSchema } from '../../../../../src/core/findings/assessment.ts';
 import type { RegisterSet } from '../../../../../src/core/registerSet.ts';
@@ -19,7 +20,6 @@ import {
 import { encodeValue } from '../../../../../src/engines/restate/format/flexbuffers.ts';
 import { assertOneRestateCluster } from '../../../../../src/engines/restate/observe/identity.ts';
 import type { Repository } from '../../../../../src/repository/repository.ts';
-import { assessText } from '../../../../../src/verbs/assess/text.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
 import { realClock } from '../../../../support/realClock.ts';
 import { FINGERPRINT, node, REPLICATION, segment } from '../../../../support/restate/evidence.ts';

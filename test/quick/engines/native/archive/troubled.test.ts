@@ -1,5 +1,8 @@
 import { expect, test, vi } from 'vitest';
 import { parseAcceptLoss } from '../../../../../src/cli/acceptLoss.ts';
+import { assess } from '../../../../../src/commands/assess/native.ts';
+import { observePast } from '../../../../../src/commands/restore/native/past/observe.ts';
+import { restorePointText } from '../../../../../src/commands/restore/native/point/text.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import { logId, serverId } from '../../../../../src/core/ids.ts';
 import { formatTime } from '../../../../../src/core/moment.ts';
@@ -19,9 +22,6 @@ import {
 } from '../../../../../src/repository/native/moments/retention.ts';
 import { toArray } from '../../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
-import { assess } from '../../../../../src/verbs/assess/native.ts';
-import { observePast } from '../../../../../src/verbs/restore/native/past/observe.ts';
-import { restorePointText } from '../../../../../src/verbs/restore/native/point/text.ts';
 import { CLUSTER_ID, LOG, payloads, texts } from '../../../../support/cluster.ts';
 import { archivedLog, runUntilMoment } from '../../../../support/nativeArchive.ts';
 import { RestoredSite } from '../../../../support/restoredSite.ts';

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
+import { assessText } from '../../../../../src/commands/assess/text.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import { DAY_MS, HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { assessNative } from '../../../../../src/engines/assess/native.ts';
@@ -16,7 +17,6 @@ import {
   pruneMoments,
   recordStop,
 } from '../../../../../src/repository/native/moments/prune.ts';
-import { assessText } from '../../../../../src/verbs/assess/text.ts';
 import { LOG } from '../../../../support/cluster.ts';
 import { logEndingIn } from '../../../../support/logletKinds.ts';
 import { archivedLog, runUntilMoment } from '../../../../support/nativeArchive.ts';

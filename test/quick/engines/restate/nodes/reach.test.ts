@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
+import { discoverRoutes, parseAddress } from '../../../../../src/commands/init/restate.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import type { Drivers } from '../../../../../src/engines/clusters/drivers.ts';
 import { examineRestate } from '../../../../../src/engines/doctor/restate.ts';
 import type { NodeControl } from '../../../../../src/engines/restate/cluster.ts';
 import { withoutLauncher } from '../../../../../src/engines/restate/nodes/local.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
-import { discoverRoutes, parseAddress } from '../../../../../src/verbs/init/restate.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
 import { realClock } from '../../../../support/realClock.ts';
 import { exists, standingCluster } from '../../../../support/restate/standingCluster.ts';

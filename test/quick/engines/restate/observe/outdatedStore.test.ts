@@ -1,4 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { planEndLog } from '../../../../../src/commands/seal/restate/plan.ts';
+import { verifyRestate } from '../../../../../src/commands/verify/command.ts';
 import type { RegisterSet, RegisterValue } from '../../../../../src/core/registerSet.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../../src/engines/assess/restate/assess.ts';
@@ -11,8 +13,6 @@ import {
   encodePartitionTable,
 } from '../../../../../src/engines/restate/format/encode.ts';
 import { observeEnd } from '../../../../../src/engines/restate/observe/logEnd.ts';
-import { planEndLog } from '../../../../../src/verbs/seal/restate/plan.ts';
-import { verifyRestate } from '../../../../../src/verbs/verify/command.ts';
 import { realClock } from '../../../../support/realClock.ts';
 import { REPLICATION, segment } from '../../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../../support/restate/standingCluster.ts';

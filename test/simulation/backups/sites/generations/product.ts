@@ -2,6 +2,17 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Options } from '../../../../../src/cli/options.ts';
+import { assess as assessCluster } from '../../../../../src/commands/assess/native.ts';
+import { backupCommand } from '../../../../../src/commands/backup/command.ts';
+import { backupsPruneCommand } from '../../../../../src/commands/backups/prune.ts';
+import { backupsVerifyCommand } from '../../../../../src/commands/backups/verify.ts';
+import { keysRevokeCommand } from '../../../../../src/commands/keys/revoke.ts';
+import { repairCommand } from '../../../../../src/commands/repair/command.ts';
+import { restoreCommand } from '../../../../../src/commands/restore/command.ts';
+import {
+  restorePointCreateCommand,
+  restorePointVerifyCommand,
+} from '../../../../../src/commands/restore-point/command.ts';
 import { parseConfigText } from '../../../../../src/config/parse.ts';
 import { isFailure } from '../../../../../src/core/errors.ts';
 import type { ClusterId } from '../../../../../src/core/ids.ts';
@@ -11,17 +22,6 @@ import { withInheritance } from '../../../../../src/repository/native/inheritanc
 import type { Repository } from '../../../../../src/repository/repository.ts';
 import { EncryptedRepository } from '../../../../../src/repository/signed/encryptedRepository.ts';
 import { SignedRepository } from '../../../../../src/repository/signed/signedRepository.ts';
-import { assess as assessCluster } from '../../../../../src/verbs/assess/native.ts';
-import { backupCommand } from '../../../../../src/verbs/backup/command.ts';
-import { backupsPruneCommand } from '../../../../../src/verbs/backups/prune.ts';
-import { backupsVerifyCommand } from '../../../../../src/verbs/backups/verify.ts';
-import { keysRevokeCommand } from '../../../../../src/verbs/keys/revoke.ts';
-import { repairCommand } from '../../../../../src/verbs/repair/command.ts';
-import { restoreCommand } from '../../../../../src/verbs/restore/command.ts';
-import {
-  restorePointCreateCommand,
-  restorePointVerifyCommand,
-} from '../../../../../src/verbs/restore-point/command.ts';
 import { memoryJournal } from '../../../../support/memoryJournal.ts';
 import type { SimProcess } from '../../../sim/simProcess.ts';
 import type { Site } from '../../site.ts';

@@ -1,7 +1,7 @@
 import { cp, readFile, rename, writeFile } from 'node:fs/promises';
 import { afterEach, expect, it } from 'vitest';
 import { parse, stringify } from 'yaml';
-import type { ForceNewClusterPlan } from '../../../../../src/verbs/force-new-cluster/schema.ts';
+import type { ForceNewClusterPlan } from '../../../../../src/commands/force-new-cluster/schema.ts';
 import { CliSandbox } from '../../../../support/cli.ts';
 import { describeWith } from '../../../../support/programs.ts';
 import { takeTurns } from '../../../../support/rotation.ts';

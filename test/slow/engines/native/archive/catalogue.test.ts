@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { assess } from '../../../../../src/commands/assess/native.ts';
 import { DAY_MS, HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { ContentReader } from '../../../../../src/engines/common/follow/checks/contentReader.ts';
 import { Archiver } from '../../../../../src/engines/native/archive/archiver.ts';
@@ -12,7 +13,6 @@ import { reportArchive } from '../../../../../src/repository/native/moments/chec
 import { listHeldSpans, listLoglet } from '../../../../../src/repository/native/moments/stored.ts';
 import { DataIndex } from '../../../../../src/repository/native/resolve/dataIndex.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
-import { assess } from '../../../../../src/verbs/assess/native.ts';
 import { SMALL_PAGES, startAgedSite } from '../../../../support/agedSite.ts';
 import { CLUSTER_ID, payloads } from '../../../../support/cluster.ts';
 import { runUntilMoment } from '../../../../support/nativeArchive.ts';

@@ -1,0 +1,176 @@
+import type { Cli, Command } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
+import { sumBy } from '../../core/compare.ts';
+import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { usageError } from '../../core/errors.ts';
+import { type ClusterId, logId } from '../../core/ids.ts';
+import { listOf, plural, truncateLines } from '../../core/text.ts';
+import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
+import { findUntrustedBackups, listEarlierClusters } from '../../engines/common/relatedClusters.ts';
+import { findSources } from '../../engines/native/backup/listBackups.ts';
+import { type ReadResults, verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
+import { requireRepository } from '../../engines/native/connection.ts';
+import {
+  findBranches,
+  findCurrentBranch,
+  openBranches,
+  recordChunkDamage,
+  type VerifiedBranch,
+  verifyBranch,
+} from '../../engines/restate/backup/branches.ts';
+import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { byLogs } from '../../plans/text.ts';
+import { findDamagedConfig, findDamagedDocuments } from '../../repository/checks/documentProblems.ts';
+import { reportDamage } from '../../repository/checks/reportDamage.ts';
+import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
+import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { reportArchive } from '../../repository/native/moments/check.ts';
+import { TaskPool } from '../../system/concurrency.ts';
+import type { App } from '../shared/app.ts';
+import { archiveText, branchesText, sourcesText } from './text.ts';
+
+/** Labels for how the MetaStore compares with the newest snapshot. */
+const REGISTER = {
+  same: 'the same',
+  behind: 'newer',
+  lost: 'EMPTY',
+  backwards: 'OLDER',
+  differs: 'DIFFERENT HISTORY',
+  unknown: 'unreachable',
+} as const;
+
+/** With more logs than this, logs in the same state share one line. */
+const MOST_ROWS = 20;
+
+/**
+ * `backups verify`: checks the digests, the links between versions and missing versions, and compares the
+ * newest snapshot with the register. With `--data`, it also checks the backed-up entries.
+ */
+export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, _, options) => {
+  const logs = options.list('log').map(logId);
+  const connection = await app.connectAny();
+  if (connection.engine === 'restate') return await verifyRestate(app, connection, options);
+  const selected = logs.length > 0 && { logs };
+  const archive = options.flag('data') ? requireRepository(connection).archive : undefined;
+  const results: ReadResults = new Map();
+  const verified = await verifyBackups(requireRepository(connection), {
+    ...selected,
+    ...(archive && { archive, results }),
+  });
+  if (archive !== undefined) await reportDamage(connection.cluster, archive, results);
+  const { repository } = requireRepository(connection).archive;
+  const checkArchive = (clusterId: ClusterId, read: ReadResults) =>
+    reportArchive(
+      { repository, clusterId },
+      [...read].flatMap(([key, problem]) => (problem === undefined ? [] : key)),
+    );
+  const own = { ...verified, ...(await checkArchive(connection.cluster.clusterId, results)) };
+  await renewCatalogue(app, requireRepository(connection).archive, Boolean(own.archive?.problems.length));
+  const sources: NonNullable<BackupsVerifyResult['sources']> = [];
+  for (const { clusterId, report, deps } of await findSources(connection)) {
+    const read: ReadResults = new Map();
+    const data = archive && { archive: new LogArchive({ repository, clusterId }), results: read };
+    const source = await verifyBackups(deps, { ...selected, ...data, isSource: true });
+    await reportDamage(connection.cluster, { repository, clusterId }, read);
+    sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
+  }
+  const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
+  const problems = [
+    ...(await TaskPool.each(ids, 1, (clusterId) => findDamagedDocuments({ repository, clusterId }))).flat(),
+    ...(await findDamagedConfig(requireRepository(connection).archive)),
+    ...(await findUntrustedBackups(repository, () =>
+      listEarlierClusters(repository, connection.cluster.clusterId),
+    )),
+  ].map(({ key, problem }) => `${key}: ${problem}`);
+  const ok =
+    own.ok &&
+    problems.length === 0 &&
+    [own, ...sources].every((one) => [...one.logs, one.archive].every((part) => !part?.problems.length));
+  const describe = (result: Pick<BackupsVerifyResult, 'logs' | 'archive'>): string =>
+    [
+      result !== own && result.logs.length === 0
+        ? 'The repository holds no snapshot of this cluster.'
+        : verdictText(app, { ...own, logs: result.logs }, options),
+      ...(result.archive ? archiveText(result.archive, result === own ? 'current' : 'replaced') : []),
+    ].join('\n');
+  const depth =
+    archive === undefined && own.archive && 'The entries were listed, not read. --data reads them.';
+  app.out.result(
+    { ...own, ok, ...(sources.length > 0 && { sources }), ...(problems.length > 0 && { problems }) },
+    () =>
+      listOf(
+        sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
+        ...truncateLines(problems),
+        depth,
+      ).join('\n'),
+  );
+  return ok ? EXIT.done : EXIT.attention;
+};
+
+function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'backups verify'>): string {
+  if (result.logs.length === 0)
+    return (
+      `${result.repository} holds no snapshot of this cluster. ` +
+      'Run `vlog-dr backup` to back up every log.'
+    );
+  const stateOf = ({ problems, newest }: LogVerdict) => {
+    if (problems.length > 0) return plural(problems.length, 'problem');
+    return newest === null ? 'NO SNAPSHOT' : 'ok';
+  };
+  const rows = result.logs.map((log) => [
+    log.logId,
+    String(log.snapshots),
+    log.newest ?? 'none',
+    REGISTER[log.register],
+    ...(log.data ? [`${log.data.objects} (${log.data.bytes} bytes)`] : []),
+    stateOf(log),
+  ]);
+  const together = result.logs.map((log) => ({
+    logId: log.logId,
+    text: `${stateOf(log)}; in the MetaStore: ${REGISTER[log.register]}`,
+  }));
+  const problems = result.logs.flatMap((log) => log.problems.map(({ id, message }) => `${id}: ${message}`));
+  const head = listOf('log', 'snapshots', 'newest', 'MetaStore', options.flag('data') && 'objects read', '');
+  const needed = result.logs.some(({ register }) => register === 'lost' || register === 'backwards');
+  const next = 'The MetaStore has lost data that the backups contain. Run `vlog-dr guide` to recover it.';
+  const verdicts = rows.length > MOST_ROWS ? byLogs(together) : [app.out.table(head, rows)];
+  const isDamaged = result.logs.some(
+    (log) => log.register !== 'unknown' && log.problems.some(({ kind }) => kind === 'data'),
+  );
+  const upload =
+    'Run `vlog-dr backup --data` to upload these entries again, if the LogServers still have them. ' +
+    'If a problem remains, put its object back from an earlier version or a replica of the bucket.';
+  return listOf(...verdicts, ...truncateLines(problems), needed ? next : isDamaged && upload).join('\n');
+}
+
+/**
+ * `backups verify` on Restate: checks the register sets, the restore points, the bases and the record
+ * archive.
+ */
+async function verifyRestate(
+  app: Cli,
+  connection: RestateConnection,
+  options: Options<'backups verify'>,
+): Promise<ExitCode> {
+  if (options.texts('log').length > 0)
+    throw usageError('On Restate, all logs are verified together. Omit --log.');
+  const deps = openBranches(connection);
+  const { backups } = deps;
+  const branches: VerifiedBranch[] = [];
+  for (const branch of await findBranches(deps, await findCurrentBranch(deps)))
+    branches.push(await verifyBranch(backups, branch, options.flag('data')));
+  if (options.flag('data')) for (const branch of branches) await recordChunkDamage(deps, branch);
+  const registerSets = sumBy(branches, (branch) => branch.registerSets);
+  const problems = branches.flatMap((branch) => branch.problems);
+  const current = branches.find(({ state }) => state === 'current');
+  const restate = { registerSets, restorable: current?.restorable ?? [], problems, branches };
+  const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0;
+  const result: BackupsVerifyResult = { ok, repository: backups.repository.url, logs: [], restate };
+  const depth = !options.flag('data') && 'Snapshots and records were listed, not read. --data reads them.';
+  const describe = (branch: VerifiedBranch): string[] => [
+    `${plural(branch.registerSets, 'register set')}, ${plural(branch.problems.length, 'problem')}`,
+    ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),
+  ];
+  app.out.result(result, () => listOf(...branchesText(branches, describe), depth).join('\n'));
+  return ok ? EXIT.done : EXIT.attention;
+}

@@ -1,0 +1,72 @@
+import { z } from 'zod';
+import type { Files } from '../../cli/app.ts';
+import type { Options } from '../../cli/options.ts';
+import type { AnyConfig } from '../../config/config.ts';
+import { type ConfigEdit, editConfig } from '../../config/edits.ts';
+import { parseConfigText } from '../../config/parse.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import type { App } from '../shared/app.ts';
+import { warnOfIgnoredFlags } from './flags.ts';
+import { addMembers } from './members.ts';
+
+export function outputFile(app: Files, options: Options<'init'>): string {
+  return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');
+}
+
+/**
+ * Files next to the configuration get relative paths, so that the directory can be copied to other machines.
+ */
+export function pathInConfig(app: Files, options: Options<'init'>, given: string): string {
+  const directory = outputFile(app, options).replace(/[^/]*$/, '');
+  const path = app.absolute(given);
+  return path.startsWith(directory) ? path.slice(directory.length) : path;
+}
+
+/**
+ * Adds the settings that flags give in every mode. Throws `E_CONFIG` if the next command would reject the
+ * result.
+ */
+export function completeConfig(
+  app: App,
+  options: Options<'init'>,
+  draft: string,
+): { readonly text: string; readonly config: AnyConfig } {
+  const file = outputFile(app, options);
+  const { driver, repository } = parseConfigText(draft, file);
+  warnOfIgnoredFlags(app, options, driver);
+  const path = (name: 'stateDir' | 'chainCache') =>
+    options.texts(name).map((given) => pathInConfig(app, options, given))[0];
+  const store = omitUndefined({ endpoint: options.text('repoEndpoint'), region: options.text('repoRegion') });
+  const snapshots = options.text('partitionSnapshots');
+  const usesStore = (url: string | undefined): boolean => url !== undefined && !url.startsWith('file:');
+  if (!usesStore(repository?.url) && !usesStore(snapshots))
+    for (const key of Object.keys(store))
+      app.reporter.warn(`--repo-${key} has no effect, because the configuration names no bucket.`);
+  const edits: ConfigEdit[] = [
+    [['stateDir'], path('stateDir')],
+    [['chainCacheDir'], driver === 'native' ? path('chainCache') : undefined],
+    [['timeouts', 'requestMs'], options.duration('requestTimeout', { bare: 1, least: 1 })],
+    [['partitionSnapshots'], snapshots && { url: snapshots, ...(usesStore(snapshots) && store) }],
+    ...Object.entries(usesStore(repository?.url) ? store : {}).map(
+      ([key, value]): ConfigEdit => [['repository', key], value],
+    ),
+  ];
+  const text = editConfig(
+    draft,
+    edits.filter(([, value]) => value !== undefined),
+  );
+  return { text, config: parseConfigText(text, file) };
+}
+
+/** Writes a new configuration file, and returns its path. */
+export async function writeConfig(app: App, options: Options<'init'>, draft: string): Promise<string> {
+  const file = outputFile(app, options);
+  await app.writeNewText(file, await addMembers(app, options, completeConfig(app, options, draft)));
+  return file;
+}
+
+export const initResultSchema = z.object({
+  file: z.string(),
+  cluster: z.object({ id: z.string(), name: z.string() }),
+  logServers: z.array(z.object({ id: z.string(), url: z.string(), location: z.string() })),
+});

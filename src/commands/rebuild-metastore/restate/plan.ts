@@ -1,0 +1,147 @@
+import type { Typed } from '../../../cli/app.ts';
+import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import { type ConsentFlag, encodeConsent, hasConsent, missingFlags } from '../../../core/consent.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { refusal } from '../../../core/errors.ts';
+import { adviseStarting, adviseStartingFirst } from '../../../core/findings/restate/silentNodes.ts';
+import { needsAttention } from '../../../core/restate/application/applicationText.ts';
+import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
+import { type Advice, adviceText } from '../../../core/text.ts';
+import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
+import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
+import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
+import { recapLoss } from '../../../plans/recap.ts';
+import { completePlan, runProcedure } from '../../../plans/steps.ts';
+import type { RestatePlanKind } from '../../shared/planTarget.ts';
+import { registersSteps } from './apply.ts';
+import { draftRegisters, type RegistersPlanInput } from './draft.ts';
+import { registersRequirements } from './requirements.ts';
+import type { RegistersPlan } from './schema.ts';
+import { registersText, verdictText, writtenText } from './text.ts';
+
+export function planRegisters(input: RegistersPlanInput) {
+  const { plan, values } = draftRegisters(input);
+  return { plan: completePlan(plan, registersSteps), values };
+}
+
+export const registersKind: RestatePlanKind<RegistersPlan> = {
+  recap: (plan) => [
+    `Verdict: ${verdictText(plan)}.`,
+    // On Restate, the records in `possiblyLost` are kept.
+    recapLoss(
+      plan.logs.map(({ logId, loss }) => ({ logId, verdict: plan.verdict, loss: { lost: loss.lost } })),
+    ),
+  ],
+  steps: registersSteps,
+  text: (plan, { isVerbose }) => registersText(plan, isVerbose),
+  hidesEvidence: true,
+  requirements: registersRequirements,
+  // The operator should learn about an unusable etcd survivor before confirming.
+  exitCode: (plan) =>
+    isClear(plan) && (plan.newEtcd === undefined || plan.problems.length === 0) ? EXIT.done : EXIT.attention,
+  next: adviseAfterPlan,
+  wayWithoutLoss: (plan, { command }) =>
+    (plan.newEtcd && adviseKeepingData(plan.newEtcd, listGiven(plan, command), command)) ??
+    adviseRestoring(plan) ??
+    adviseBringingBack(plan),
+  refuseUnlessApplicable,
+  apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
+    const admin = plan.newEtcd && (await registerStoreAdmin());
+    const extra = { ...evidence, stated: plan.stated };
+    const input = { ...context, plan, admin, extra, reporter: connection.reporter };
+    const { plan: done, ...applied } = await runProcedure(registersSteps(plan), input);
+    const isWhole =
+      applied.results.every((log) => log.writable) &&
+      applied.missing.length === 0 &&
+      !needsAttention(applied) &&
+      !applied.services?.some(isIncomplete) &&
+      (done.newEtcd === undefined || !leavesWork(done.newEtcd));
+    return {
+      // Report what was actually written and lost, rather than what the reviewed plan predicted.
+      results: {
+        verdict: done.verdict,
+        problems: done.problems,
+        registers: done.registers,
+        logs: done.logs,
+        ...applied,
+      },
+      text: writtenText(done, applied),
+      next: applied.results.every(({ writable }) => writable)
+        ? '`vlog-dr verify`, and then `vlog-dr backup`, ' +
+          'because a backup holds metadata that the log-servers do not have.'
+        : '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.',
+      exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined {
+  // `assess` says whether the nodes must be emptied before the restore.
+  if (shouldRestore(plan)) return nextCommand('assess');
+  if (awaitsEtcd(plan)) return adviseStartingFirst(['etcd'], adviceText(nextCommand('force-new-cluster')));
+  return nextByDecision(plan, typed);
+}
+
+/** A plan lists only the consents that it needs, but the operator may give up members that could serve again. */
+function listGiven({ given }: RegistersPlan, { args }: NextCommand): readonly ConsentFlag[] {
+  const flag = encodeConsent({ kind: 'old-metastore-destroyed' });
+  return args.includes(flag) ? [...given, flag] : given;
+}
+
+function adviseRestoring({ restoreAdvised, nodes }: RegistersPlan): Advice | undefined {
+  if (restoreAdvised === undefined) return undefined;
+  const silent = nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
+  return adviseStartingFirst(
+    silent,
+    `restore the cluster, beginning with ${adviceText(nextCommand('empty-nodes'))}`,
+  );
+}
+
+/** Names the unreachable nodes whose return would make a consent unnecessary, unless they were declared lost. */
+function adviseBringingBack(plan: RegistersPlan): Advice | undefined {
+  const missing = missingFlags(plan);
+  if (missing.length === 0 || shouldRestore(plan) || awaitsEtcd(plan)) return undefined;
+  const settling = new Set(plan.logs.flatMap(({ wouldSettle }) => wouldSettle.flat()));
+  const mayHoldStore = plan.store.kind === 'builtin' && hasConsent(missing, 'old-metastore-destroyed');
+  const names = plan.nodes
+    .filter(({ name, state }) => state === 'silent' && !hasConsent(plan.given, 'lost', name))
+    .filter(
+      ({ id, name }) =>
+        mayHoldStore || hasConsent(missing, 'lost', name) || (id !== undefined && settling.has(id)),
+    )
+    .map(({ name }) => name);
+  return names.length === 0 ? undefined : adviseStarting(names);
+}
+
+function awaitsEtcd({ newEtcd, store }: RegistersPlan): boolean {
+  return newEtcd === undefined && store.kind === 'etcd' && store.state === 'lost';
+}
+
+function isClear({ decision, verdict, unknowns }: RegistersPlan): boolean {
+  return (
+    decision !== 'refuse' &&
+    verdict === 'proven' &&
+    !unknowns.some(({ guessed, mayBeMissing }) => guessed || mayBeMissing)
+  );
+}
+
+function shouldRestore({ repositoryAhead, decision }: RegistersPlan): boolean {
+  return repositoryAhead?.dataUntil !== undefined && decision === 'refuse';
+}
+
+function refuseUnlessApplicable(plan: RegistersPlan): void {
+  const message = plan.problems.join(' ');
+  if (plan.verdict === 'contradiction')
+    throw refusal('E_CONTRADICTION', { message, hint: 'Supply the missing information, and plan again.' });
+  if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
+    throw refusal('E_METASTORE_UNAVAILABLE', { message });
+  if (shouldRestore(plan))
+    refuseByDecision(
+      plan,
+      'E_CONSENT_MISSING',
+      (missing) =>
+        'Run `vlog-dr assess`, which explains the restore. ' +
+        `To continue with the shorter logs instead, add ${missing.join(' ')}.`,
+    );
+  refuseByDecision(plan);
+}

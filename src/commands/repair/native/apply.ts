@@ -1,0 +1,193 @@
+import { positionsIn } from '../../../core/archive.ts';
+import { sumBy } from '../../../core/compare.ts';
+import { isPortError, messageOf } from '../../../core/errors.ts';
+import { encodeLogStep } from '../../../core/logSteps.ts';
+import {
+  type CopyRepair,
+  changesChain,
+  type LogRepair,
+  listDeliveries,
+  type RepairCounts,
+  repairStepSchema,
+  type SegmentRepair,
+} from '../../../core/repair.ts';
+import { byName, capital, inflect, listOf, names, plural } from '../../../core/text.ts';
+import { eachLog, Room } from '../../../engines/native/manyLogs.ts';
+import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
+import { recordCopies } from '../../../engines/native/verify/recordCopies.ts';
+import {
+  closeCopies,
+  deliver,
+  giveDescriptor,
+  readRemainingWork,
+  repairCopy,
+} from '../../../engines/native/verify/repairCopies.ts';
+import type { LogRepairInput } from '../../../engines/native/verify/repairInput.ts';
+import type { Draft } from '../../../plans/plan.ts';
+import { applier, type Procedure, runSteps, summarized } from '../../../plans/steps.ts';
+import { type Step, type StepResult, stepResult } from '../../../runs/step.ts';
+import { Pace } from '../../../system/pace.ts';
+import { SendWindow } from '../../../system/sendWindow.ts';
+import type { Applying } from '../../shared/planTarget.ts';
+import { draftRepair, type RepairPlan, type RepairResult } from './draft.ts';
+
+type Input = Applying<RepairPlan> & Pick<LogRepairInput, 'onRestored'>;
+
+/** The context of the steps of one log. */
+type LogInput = Input & LogRepairInput;
+
+/** A failure of one server or log is part of the result; any other error ends the run. */
+export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairResult> {
+  const failed: { step: string; message: string }[] = [];
+  const results: StepResult<unknown>[] = [];
+  const noteFailure =
+    (step: string) =>
+    (error: unknown): undefined => {
+      if (!isPortError(error)) throw error;
+      failed.push({ step, message: error.message });
+    };
+  const tolerant = <Context>(step: Step<Context>): Step<Context> => {
+    if (step.result !== undefined) results.push(step.result);
+    return { ...step, onError: noteFailure(step.name) };
+  };
+  const repairLogs = async (input: Input): Promise<void> => {
+    const { cluster } = input;
+    const { clock, archive } = cluster;
+    const shared = {
+      pace: new Pace(clock, plan.bandwidthMiB),
+      window: new SendWindow(clock, input.cluster.archive?.objectBytes),
+      room: new Room(),
+    };
+    await eachLog(plan.logs, async (planned) => {
+      const now = await readRemainingWork(cluster, planned).catch(
+        noteFailure(encodeLogStep({ logId: planned.logId, action: 'check' })),
+      );
+      if (now === undefined) return;
+      // An archive caches only a few objects, so logs that shared one would displace each other's.
+      const own = archive ? { ...cluster, archive: archive.withRepository(archive.repository) } : cluster;
+      await runSteps(logSteps(now.log).map(tolerant), {
+        ...input,
+        ...shared,
+        cluster: own,
+        chain: now.chain,
+      });
+    });
+  };
+  return {
+    steps: [
+      ...plan.descriptors.map((one) =>
+        tolerant<Input>({
+          name: `loglet ${one.logletId}: give ${one.server} its descriptor again`,
+          summary: `Restore the damaged descriptors on ${one.server}.`,
+          describe:
+            `Restore the descriptor of loglet ${one.logletId} on ${one.server}, ` +
+            `from ${one.sources.join(', ')}, so that the copy can be used again.`,
+          run: ({ cluster }) => giveDescriptor(cluster, one),
+        }),
+      ),
+      { inner: plan.logs.flatMap(logSteps), run: repairLogs },
+    ],
+    result: async ({ cluster }) => {
+      const done = results.flatMap(({ optional }) => (optional as RepairCounts | undefined) ?? []);
+      const after = draftRepair({ ...plan, observed: await observeCluster(cluster) });
+      return {
+        added: sumBy(done, (one) => one.added),
+        healed: sumBy(done, (one) => one.healed),
+        failed,
+        left: after.left,
+        again: after.decision !== 'nothing to do',
+      };
+    },
+  };
+}
+
+export const applyRepair = applier(repairSteps);
+
+/**
+ * A copy is closed, and therefore sealed, before any entry is added to it. New copies are made from complete
+ * ones, and the chain lists them only once they are complete too.
+ */
+function logSteps(log: LogRepair): Step<LogInput>[] {
+  const { logId, segments } = log;
+  const moved = segments.filter(changesChain);
+  const copies = segments.flatMap((segment) => segment.copies);
+  const servers = [...new Set(copies.map(({ server }) => server))].sort(byName);
+  const completing = `Repair ${plural(copies.length, 'incomplete or damaged copy')} on ${names(servers)}.`;
+  return listOf<Step<LogInput>>(
+    ...segments.flatMap((segment) => [
+      segment.close && {
+        name: encodeLogStep({ logId, segment: segment.index, action: 'close' }),
+        summary: 'Close the copies that were left open.',
+        describe:
+          `Notify ${segment.close.servers.join(', ')} that segment ${segment.index} of ` +
+          `log ${logId} ended at ${segment.end}.`,
+        run: (input: LogInput) => closeCopies(input, segment),
+      },
+      ...summarized(
+        completing,
+        segment.copies.map((copy) =>
+          copyStep(
+            encodeLogStep({ logId, segment: segment.index, action: 'complete', server: copy.server }),
+            `${whatIsDone(copy)} segment ${segment.index} of log ${logId} on ${copy.server}, ` +
+              `from ${listOf<string>(...copy.sources, segment.archive && 'the repository').join(', ')}.`,
+            (input, progress) => repairCopy(input, segment, copy, progress),
+          ),
+        ),
+      ),
+    ]),
+    ...listDeliveries(log).map((delivery) =>
+      copyStep(
+        encodeLogStep({ logId, action: `copy to ${delivery.to}` }),
+        `Copy ${listed(delivery.copies.map(({ segment }) => segment))} of log ${logId} to ${delivery.to}.` +
+          (delivery.copies.some(({ segment }) => segment.archive)
+            ? ' Restored entries come from the repository.'
+            : ''),
+        (input, progress) => deliver(input, delivery, progress),
+      ),
+    ),
+    moved.length > 0 && {
+      name: encodeLogStep({ logId, action: 'record the copies' }),
+      describe:
+        `Record the new locations of the copies of ${listed(moved)} in the chain of log ${logId}. ` +
+        'This interrupts no append.',
+      run: ({ cluster }) => recordCopies(cluster, log),
+    },
+  );
+}
+
+/** A step that copies entries, and shows its progress. */
+function copyStep(
+  name: string,
+  describe: string,
+  copy: (input: LogInput, progress: (detail: string) => void) => Promise<RepairCounts>,
+): Step<LogInput> {
+  const run = async (input: LogInput): Promise<RepairCounts> => {
+    const stage = input.cluster.reporter.stage(name);
+    try {
+      const result = await copy(input, (detail) => stage.update(detail));
+      stage.done(`${result.added} added, ${result.healed} healed`);
+      return result;
+    } catch (error) {
+      stage.failed(messageOf(error));
+      throw error;
+    }
+  };
+  return stepResult(repairStepSchema).from({ name, describe, run });
+}
+
+const LISTED = 6;
+
+/** Formats a list such as `segments 0, 1, 2 and 97 more`. */
+function listed(segments: readonly SegmentRepair[]): string {
+  const indices = segments.slice(0, LISTED).map(({ index }) => String(index));
+  const rest = segments.length - indices.length;
+  return `${inflect(segments.length, 'segment')} ${indices.join(', ')}${rest > 0 ? ` and ${rest} more` : ''}`;
+}
+
+function whatIsDone({ missing, damaged }: CopyRepair): string {
+  const work = listOf(
+    damaged.length > 0 && `replace ${plural(positionsIn(damaged), 'damaged entry')}`,
+    missing && `add ${plural(missing.to - missing.from, 'entry')} (${missing.from} to ${missing.to})`,
+  );
+  return `${capital(work.join(' and '))} in`;
+}

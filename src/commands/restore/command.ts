@@ -1,0 +1,120 @@
+import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
+import type { Command } from '../../cli/app.ts';
+import { type Options, parseLogId } from '../../cli/options.ts';
+import { replaceValue, sameCommand } from '../../cli/typed.ts';
+import { omitUndefined } from '../../core/compare.ts';
+import { openPoints } from '../../engines/clusters/connection.ts';
+import { requireRepository } from '../../engines/native/connection.ts';
+import { AmbiguousHistory } from '../../engines/native/load/lineage/chooseHistory.ts';
+import type { OpenCut } from '../../engines/native/load/openCut.ts';
+import { finishPlan } from '../../plans/flow.ts';
+import type { App } from '../shared/app.ts';
+import { selectHistory } from '../shared/selectHistory.ts';
+import { chooseJob } from './job.ts';
+import { observeAndPlan, restoreKind } from './native/log/plan.ts';
+import { observePast } from './native/past/observe.ts';
+import { planRestoreAs, restoreAsKind } from './native/past/plan.ts';
+import { observeAndPlanPoint } from './native/point/observe.ts';
+import { askForAppendFirst } from './native/point/order.ts';
+import { createRestorePointKind } from './native/point/plan.ts';
+
+/** The Restate jobs are loaded on demand, so that a native restore does not wait for the gRPC libraries. */
+export const restoreCommand: Command<App, 'restore'> = async (app, [name], options) => {
+  const job = await chooseJob(app, name, options);
+  switch (job.kind) {
+    case 'native log': {
+      const acceptLoss = parseAcceptLoss(options, 'restore LOG');
+      const cluster = requireRepository(job.connection);
+      const plan = await observeAndPlan(
+        { cluster, archive: cluster.archive },
+        parseLogId(job.name),
+        acceptLoss,
+      );
+      return await finishPlan(app, job.connection, { plan, kind: restoreKind }, options);
+    }
+    case 'native point': {
+      const { connection, wanted } = job;
+      const request = {
+        wanted,
+        typed: options.required('to'),
+        asCopy: options.flag('asCopy'),
+        abandon: options.flag('abandon'),
+        appendFirst: options.flag('appendFirst'),
+        opened: new Map<string, OpenCut>(),
+        acceptLoss: parseAcceptLoss(options, 'restore --to'),
+      };
+      const { plan: first, from } = await withChosenHistory(app, options, (chosen) =>
+        observeAndPlanPoint(connection.cluster, openPoints(connection), { ...request, from: chosen }),
+      );
+      const plan =
+        app.isAttended && (await askForAppendFirst(app.prompter, first))
+          ? await observeAndPlanPoint(connection.cluster, openPoints(connection), {
+              ...request,
+              from: from ?? options.text('from'),
+              appendFirst: true,
+            })
+          : first;
+      // A relative time now means a later one than when the restore began.
+      const shown = withHistory(withMoment(app, plan.isResumed ? plan.point.id : wanted), from);
+      return await finishPlan(
+        shown,
+        connection,
+        { plan, kind: createRestorePointKind(request.opened) },
+        options,
+      );
+    }
+    case 'native past': {
+      const acceptLoss = parseAcceptLoss(options, 'restore --to');
+      const request = { ...job, from: options.text('from') };
+      const plan = planRestoreAs(await observePast(requireRepository(job.connection), request), acceptLoss);
+      return await finishPlan(
+        withMoment(app, job.wanted),
+        job.connection,
+        { plan, kind: restoreAsKind },
+        options,
+      );
+    }
+    case 'volumes': {
+      const { restoreOntoVolumes } = await import('./restate/volumes/command.ts');
+      return await restoreOntoVolumes(app, job, options);
+    }
+    case 'repository': {
+      const { restoreFromRepository } = await import('./restate/repository/command.ts');
+      return await restoreFromRepository(withMoment(app, job.wanted), job, options);
+    }
+    case 'subscriptions': {
+      const { resumePausedSubscriptions } = await import('./restate/subscriptions.ts');
+      return await resumePausedSubscriptions(app, job.connection, options);
+    }
+    case 'objects':
+    case 'undo': {
+      const { restoreObjects } = await import('./restate/state/command.ts');
+      return await restoreObjects(app, job, options);
+    }
+  }
+};
+
+/** The suggested `--apply` command must restore the moment that the plan shows, even if a relative time was typed. */
+function withMoment(app: App, wanted: string): App {
+  return { ...app, ...omitUndefined({ typed: app.typed && replaceValue(app.typed, '--to', wanted) }) };
+}
+
+function withHistory(app: App, from: string | undefined): App {
+  const command = from === undefined ? undefined : sameCommand(app.typed, '--from', from);
+  return app.typed && command ? { ...app, typed: { ...app.typed, command } } : app;
+}
+
+/** If several histories compete, asks the operator for one and plans again. `from` is the answer. */
+async function withChosenHistory<P>(
+  { prompter }: App,
+  options: Options<'restore'>,
+  makePlan: (from: string | undefined) => Promise<P>,
+): Promise<{ readonly plan: P; readonly from?: string }> {
+  try {
+    return { plan: await makePlan(options.text('from')) };
+  } catch (error) {
+    if (!(error instanceof AmbiguousHistory) || !prompter.interactive || options.has('from')) throw error;
+    const from = await selectHistory(prompter, error.histories, '--from');
+    return { plan: await makePlan(from), from };
+  }
+}

@@ -1,0 +1,172 @@
+import type { Output } from '../../../../cli/app.ts';
+import { nextCommand } from '../../../../core/commandLine.ts';
+import type { AcceptedLoss } from '../../../../core/consent.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { refusal } from '../../../../core/errors.ts';
+import { deriveState } from '../../../../core/findings/native/clusterState.ts';
+import { barred, runChecks } from '../../../../core/findings/native/findings.ts';
+import type { LogId } from '../../../../core/ids.ts';
+import { joined } from '../../../../core/reconstruct/segments.ts';
+import type { RestoredSegment } from '../../../../core/restoredSegment.ts';
+import { describeRestoreAs } from '../../../../core/restorePoint.ts';
+import { intervals, listOf, plural } from '../../../../core/text.ts';
+import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
+import { assertRestoreFits } from '../../../../engines/native/load/installArchives.ts';
+import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/load/observeLog.ts';
+import { withArchivesRead } from '../../../../engines/native/observe/archives.ts';
+import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
+import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
+import { shortRanges } from '../../../../plans/recap.ts';
+import { planner } from '../../../../plans/steps.ts';
+import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
+import { repositoryIdentity } from '../../../../repository/identity.ts';
+import { withoutProbes } from '../../../../repository/limited.ts';
+import { viewWithBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import type { NativePlanKind } from '../../../shared/planTarget.ts';
+import { applyRestore, restoreSteps } from './apply.ts';
+import { draftRestore, isHelped, type RestorePlan } from './draft.ts';
+
+const planRestore = planner(draftRestore, restoreSteps);
+
+export const restoreKind: NativePlanKind<RestorePlan> = {
+  recap: ({ verdict, segments }) => {
+    const left = segments.flatMap((segment) => segment.left);
+    const last = segments.find(({ place }) => place === 'last');
+    return listOf(
+      `Verdict: ${VERDICTS[verdict]}`,
+      left.length > 0 && `Loss: positions ${shortRanges(left)} are not restored.`,
+      last !== undefined && `Loss: entries from position ${last.end} on may be missing.`,
+    );
+  },
+  steps: restoreSteps,
+  text: restoreText,
+  exitCode: ({ decision, verdict }) =>
+    decision === 'nothing to do' || (decision === 'apply' && verdict === 'whole')
+      ? EXIT.done
+      : EXIT.attention,
+  refuseUnlessApplicable: (plan) =>
+    refuseByDecision(plan, plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING'),
+  apply: async (plan, { cluster, journal }) => {
+    const done = await applyRestore({ cluster, archive: requireArchive(cluster), plan, journal });
+    const restored = plan.segments.flatMap(({ held }) => held);
+    const lost = plan.segments.flatMap(({ left }) => left);
+    const isWhole = plan.verdict === 'whole';
+    return {
+      results: { result: { logId: plan.logId, ...done, restored, lost } },
+      text: listOf(
+        `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ` +
+          `${plan.repository.url}, since version ${done.version}.`,
+        lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
+        done.extended && 'The log continues in a new loglet.',
+        'Keep the repository until a repair has copied these entries to the LogServers.',
+      ).join('\n'),
+      next: nextCommand('repair'),
+      exit: isWhole ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+/** Formats a restore plan for the operator to review. */
+function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
+  const isShort = !isVerbose && plan.segments.length > MOST_IN_FULL;
+  return [
+    titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
+    ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
+    plan.segments.length === 0
+      ? `Every position from the trim point on can be read. ${describeRestoreAs(plan.logId)}`
+      : describeVerdict(plan),
+    ...endingText(plan),
+  ].join('\n');
+}
+
+function summarizeSegments(segments: readonly RestoredSegment[]): string[] {
+  const spans = (part: 'missing' | 'held' | 'left') => joined(segments.flatMap((segment) => segment[part]));
+  const [missing, held, left] = [spans('missing'), spans('held'), spans('left')];
+  const last = segments.find(({ place }) => place === 'last');
+  return listOf(
+    `${plural(segments.length, 'segment')}${last ? `; the last one will be ended at ${last.end}` : ''}`,
+    missing.length > 0 && `  not on any reachable server: ${intervals(missing)}`,
+    `  in the repository, every byte checked: ${intervals(held) || 'nothing'}`,
+    left.length > 0 && `  LOST unless an unreachable server returns: ${intervals(left)}`,
+  );
+}
+
+function segmentText(segment: RestoredSegment): string[] {
+  const { index, logletId, start, end, place, missing, held, left, objects, bytes } = segment;
+  const range = place === 'last' ? `${start} on, to be ended at ${end}` : `${start} to ${end}`;
+  return listOf(
+    `  ${index}  ${range}  ${logletId}`,
+    `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
+    `     in the repository, every byte checked: ${intervals(held) || 'nothing'} ` +
+      `(${plural(objects, 'object')}, ${plural(bytes, 'byte')})`,
+    left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
+  );
+}
+
+function describeVerdict({ verdict, segments }: RestorePlan): string {
+  const isPostponed =
+    verdict === 'nothing held' &&
+    segments.some((segment) => (segment.place === 'ended' ? isHelped(segment) : segment.held.length > 0));
+  return isPostponed
+    ? 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.'
+    : VERDICTS[verdict];
+}
+
+const VERDICTS = {
+  whole: 'COMPLETE: the repository holds everything that is missing.',
+  partial: 'PARTIAL: the repository does not hold everything that is missing.',
+  'nothing held': 'NONE of the missing entries are in the repository.',
+} as const;
+
+/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
+export async function observeAndPlan(
+  { cluster, archive }: DataBackup,
+  logId: LogId,
+  acceptLoss: AcceptedLoss,
+): Promise<RestorePlan> {
+  const register = await requireRegister(cluster, logId);
+  // The register decides where the chain ends, so the plan does not depend on a fence in the repository.
+  const snapshots = cluster.snapshots?.through(withoutProbes);
+  const observed = await observeCluster({ ...cluster, archive, ...(snapshots && { snapshots }) });
+  const observation = await withArchivesRead(archive, observed.observation, (one) => one.logId === logId);
+  const state = deriveState({ ...observed, observation });
+  const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
+  const log = state.logs.find((one) => one.logId === logId);
+  if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
+  const { url, signed } = archive.repository;
+  const repositoryId = await repositoryIdentity(archive.repository);
+  if (repositoryId === undefined)
+    throw refusal('E_CONFIG', {
+      message: `${url} was never used as a repository, and is empty.`,
+      hint: 'Check the address of the repository.',
+    });
+  const segments = await findSegmentsInNeed(
+    await viewWithBatches(archive, logId),
+    { ...log, register },
+    cluster.reporter,
+  );
+  // A plan without segments states that every position can be read.
+  const unrecorded = findings.find(({ code }) => code === 'COPIES_UNRECORDED');
+  if (segments.length === 0 && unrecorded !== undefined)
+    throw refusal('E_NOT_RESTORABLE', {
+      message: `Log ${logId} needs a repair instead of a restore. ${unrecorded.message}`,
+      hint: 'Run `vlog-dr repair --apply`.',
+    });
+  const noPlace = segments.some(({ place }) => place === 'last')
+    ? (await observeReconfigure(cluster, logId, {}, { isEndDecided: true })).problem
+    : undefined;
+  const plan = planRestore({
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    chain: register,
+    repository: { url, repositoryId },
+    isSigned: signed !== undefined,
+    segments,
+    noPlace,
+    final: await findFinalLoglets(archive, { ...log, register }),
+    barred: barred(state, findings),
+    acceptLoss,
+  });
+  if (plan.decision === 'apply') assertRestoreFits(plan, register, state.observation.registerLimit);
+  return plan;
+}

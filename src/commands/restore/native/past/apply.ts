@@ -1,0 +1,61 @@
+import { findSegment } from '../../../../core/chain.ts';
+import { refusal } from '../../../../core/errors.ts';
+import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
+import { requireRegister } from '../../../../engines/native/cluster.ts';
+import { dropLeftovers } from '../../../../engines/native/load/leftovers.ts';
+import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
+import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
+import { refillLogs } from '../../../../engines/native/load/refillLog.ts';
+import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
+import { recordLog } from '../../../../log/client/recordLog.ts';
+import type { Draft } from '../../../../plans/plan.ts';
+import type { Procedure } from '../../../../plans/steps.ts';
+import { checkStep } from '../../../../plans/steps.ts';
+import { withoutPositions } from '../../../../repository/native/resolve/needs.ts';
+import type { Steps } from '../../../../runs/step.ts';
+import type { Applying } from '../../../shared/planTarget.ts';
+import type { RestoreAsPlan } from './draft.ts';
+import { findNameProblems } from './observe.ts';
+
+interface PastApply extends Applying<RestoreAsPlan>, OpenCut {
+  readonly cluster: BackedUpCluster;
+}
+
+export function restoreAsSteps({ source, logId }: Draft<RestoreAsPlan>): Procedure<PastApply, void> {
+  const refill = ({ cluster, resolver, point }: PastApply, goal: 'copy' | 'open'): Promise<void> => {
+    const logs = point.logs
+      .filter((log) => log.logId === source.logId)
+      .map((log) => withoutPositions(log, source.unreadable ?? []));
+    const request = { cluster, resolver, point: { ...point, logs }, goal, as: logId };
+    return refillLogs(request, [source.logId], (id, run) => run(id));
+  };
+  const steps: Steps<PastApply> = [
+    checkStep(async ({ cluster }: PastApply) => {
+      await proveMayRestore(cluster, logId);
+      const [problem] = source.state === 'to restore' ? await findNameProblems(cluster, logId) : [];
+      if (problem !== undefined) throw refusal('E_PLAN_OUT_OF_DATE', { message: problem });
+    }),
+    {
+      name: 'copy the entries',
+      describe: `Write the entries ${source.from} to ${source.end} of log ${source.logId} (${source.bytes} bytes) to the servers, as log ${logId}.`,
+      run: (input) => refill(input, 'copy'),
+    },
+    {
+      name: 'open the log',
+      describe: `Make log ${logId} readable, and let it accept appends from ${source.end} on.`,
+      run: async (input) => {
+        await refill(input, 'open');
+        const { cluster } = input;
+        const chain = await requireRegister(cluster, logId);
+        await recordLog(
+          cluster.logServers,
+          logId,
+          (await probeServers(cluster, cluster.clusterId)).candidates,
+        );
+        // The register is taken now, so an earlier attempt with another moment can never be installed.
+        await dropLeftovers(cluster, ({ logletId }) => findSegment(chain, logletId) === undefined, logId);
+      },
+    },
+  ];
+  return { steps, result: () => undefined };
+}

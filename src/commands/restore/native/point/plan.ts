@@ -1,0 +1,98 @@
+import { nextCommand } from '../../../../core/commandLine.ts';
+import { EXIT } from '../../../../core/errorCatalogue.ts';
+import { formatTime } from '../../../../core/moment.ts';
+import { exportLaterCommand } from '../../../../core/restoreState.ts';
+import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
+import { requireArchive } from '../../../../engines/native/cluster.ts';
+import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
+import { readRestoreState } from '../../../../log/restoreState.ts';
+import { refuseByDecision } from '../../../../plans/flow.ts';
+import { planner } from '../../../../plans/steps.ts';
+import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import type { NativePlanKind } from '../../../shared/planTarget.ts';
+import { timingText } from '../timing.ts';
+import { applyRestorePoint, openPlannedCut, restoreSteps } from './apply.ts';
+import { draftRestorePoint } from './draft.ts';
+import { orderText } from './order.ts';
+import type { RestorePointPlan } from './schema.ts';
+import {
+  cutTitle,
+  incompleteText,
+  laterText,
+  leftBehindText,
+  lossText,
+  newIdText,
+  restorePointText,
+  roleText,
+  unheardText,
+} from './text.ts';
+
+export const planRestorePoint = planner(draftRestorePoint, restoreSteps);
+
+/** `opened` holds the cuts that this process has opened for its plan. */
+export const createRestorePointKind = (
+  opened: ReadonlyMap<string, OpenCut>,
+): NativePlanKind<RestorePointPlan> => ({
+  recap: (plan) => [
+    `Loss: every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
+    ...listOf(timingText(plan), roleText(plan), unheardText(plan)),
+    ...incompleteText(plan),
+    ...lossText(plan),
+    ...leftBehindText(plan),
+    ...(plan.appendFirst ? orderText(plan).slice(0, 1) : []),
+  ],
+  steps: restoreSteps,
+  text: restorePointText,
+  wayWithoutLoss: ({ unheard }) =>
+    unheard &&
+    `bring back ${listed(unheard)} (with the original disks), and run \`${nextCommand('assess')}\`.`,
+  exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
+  refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
+  apply: async (plan, { cluster, journal, connectAs, adoptClusterId }) => {
+    const { repository } = requireArchive(cluster);
+    const { newClusterId } = plan;
+    const cut =
+      opened.get(plan.point.id) ?? (await openPlannedCut(withSharedBatches(repository), plan.point));
+    for (const key of plan.bypassed ?? []) cut.resolver.avoid(key);
+    const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
+    const uncopied = await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
+    const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
+    const recorded = await readRestoreState(target);
+    if (uncopied.length > 0)
+      return {
+        results: { restored, uncopied },
+        text: listOf(
+          `WARN: ${plan.cluster.name} accepts appends, but its history is not completely restored.`,
+          ...truncateLines(uncopied),
+          ...incompleteText(plan),
+          ...lossText(plan),
+          newIdText(recorded),
+        ).join('\n'),
+        next: nextCommand('assess'),
+        exit: EXIT.attention,
+      };
+    const losses = [...incompleteText(plan), ...lossText(plan)];
+    // Another run may have made the restore a copy since this plan was made.
+    const { replaces } = recorded ?? plan;
+    const [unsaved] = (plan.later ?? []).map(({ logId }) => logId).sort();
+    return {
+      results: { restored },
+      text: listOf(
+        `${losses.length === 0 ? 'OK' : 'WARN'}: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${cutTitle(plan.point)}, ` +
+          'restored up to that point. Appends are accepted again.',
+        timingText(plan),
+        ...losses,
+        replaces.length === 0 && roleText({ ...plan, replaces }),
+        laterText(plan, true),
+        newIdText(recorded),
+      ).join('\n'),
+      next:
+        unsaved === undefined || replaces.length === 0
+          ? nextCommand('verify')
+          : exportLaterCommand(target.clusterId, unsaved),
+      exit: losses.length === 0 ? EXIT.done : EXIT.attention,
+    };
+  },
+});
+
+export const restorePointKind: NativePlanKind<RestorePointPlan> = createRestorePointKind(new Map());

@@ -1,0 +1,63 @@
+import { nextCommand } from '../../../core/commandLine.ts';
+import { hasConsent, missingFlags } from '../../../core/consent.ts';
+import { EXIT } from '../../../core/errorCatalogue.ts';
+import { refusal } from '../../../core/errors.ts';
+import type { SealStep } from '../../../core/seal.ts';
+import { anyOfText } from '../../../core/text.ts';
+import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
+import { planner } from '../../../plans/steps.ts';
+import { RETURN_TO_DISKS } from '../../../plans/text.ts';
+import type { LogVerb } from '../../shared/severalLogs.ts';
+import { applySeal, sealSteps } from './apply.ts';
+import { draftSeal, type SealPlan } from './draft.ts';
+import { sealedText, sealSummary, sealText } from './text.ts';
+
+export const planSeal = planner(draftSeal, sealSteps);
+
+export const sealKind: LogVerb<SealPlan, SealStep> = {
+  steps: sealSteps,
+  command: 'seal',
+  summary: sealSummary,
+  isClean,
+  text: sealText,
+  wayWithoutLoss: ({ members, wouldSettle, needs, given }, { command }) => {
+    const silent = members.filter(({ state }) => state === 'silent').map(({ id }) => id);
+    const able = wouldSettle.filter((servers) => servers.every((id) => silent.includes(id)));
+    const missing = missingFlags({ needs, given });
+    if (missing.length === 0) return undefined;
+    if (able.length === 0) return hasConsent(missing, 'accept-loss') ? RETURN_TO_DISKS : undefined;
+    return `bring back ${anyOfText(able)} (with the original disks), and plan again: \`${command}\``;
+  },
+  exitCode: (plan) =>
+    plan.sealable && !hasConsent(plan.given, 'accept-loss') ? exitByDecision(plan) : EXIT.attention,
+  refuseUnlessApplicable,
+  apply: async (plan, { cluster, journal }) => {
+    const result = await applySeal({ cluster, plan, journal });
+    const { whole: sealedOn, ...rest } = result;
+    return {
+      results: { result: { logId: plan.logId, logletId: plan.logletId, sealedOn, ...rest } },
+      text: sealedText(plan, result),
+      next:
+        plan.place === 'last'
+          ? `\`${nextCommand('reconfigure', plan.logId, '--apply')}\`, so that the log accepts appends again.`
+          : undefined,
+      exit: isClean(result) ? EXIT.done : EXIT.attention,
+    };
+  },
+};
+
+function refuseUnlessApplicable(plan: SealPlan): void {
+  const missing = missingFlags(plan);
+  if (plan.decision === 'refuse' && hasConsent(missing, 'metastore-down'))
+    throw refusal('E_METASTORE_UNAVAILABLE', {
+      message: plan.problems.join(' '),
+      hint: 'Bring the MetaStore back, or seal anyway with --metastore-down.',
+    });
+  if (plan.decision === 'refuse' && missing.length === 0 && plan.sealable)
+    throw refusal('E_CONTRADICTION', { message: plan.problems.join(' ') });
+  refuseByDecision(plan, 'E_UNSEALABLE');
+}
+
+function isClean({ underReplicated, lossFrom }: SealStep): boolean {
+  return !underReplicated && lossFrom === undefined;
+}

@@ -1,0 +1,31 @@
+import { expect, test } from 'vitest';
+import { parseAcceptLoss } from '../../../../../src/cli/acceptLoss.ts';
+import { Options } from '../../../../../src/cli/options.ts';
+import { isGiven } from '../../../../../src/commands/rebuild-metastore/restate/consent.ts';
+import { consentFlagSchema } from '../../../../../src/core/codec/common.ts';
+import { decodeConsent } from '../../../../../src/core/consent.ts';
+import { node } from '../../../../support/restate/evidence.ts';
+
+const nodes = [1, 2, 3].map((id) => node(id));
+const given = (flag: string, ...words: readonly string[]) => {
+  const accepted = new Set(words);
+  const acceptLoss = parseAcceptLoss(new Options({ acceptLoss: words }), 'rebuild-metastore');
+  const consent = { acceptLoss, acceptUnproven: accepted, lost: accepted };
+  return isGiven(
+    decodeConsent(consentFlagSchema.parse(flag)),
+    { ...consent, oldMetaStoreDestroyed: false },
+    nodes,
+  );
+};
+
+test('`all` accepts a risk for every log, but not unproven cluster metadata', () => {
+  expect(['--accept-loss 7', '--accept-unproven 7'].map((flag) => given(flag, 'all'))).toEqual([true, true]);
+  expect(given('--accept-unproven cluster', 'all')).toBe(false);
+  expect(given('--accept-unproven cluster', 'cluster')).toBe(true);
+});
+
+test('`--lost` accepts the name of a node or the id that Restate prints', () => {
+  expect([given('--lost n2', 'n2'), given('--lost n2', 'N2'), given('--lost n2', 'N3')]).toEqual([
+    ...[true, true, false],
+  ]);
+});

@@ -1,0 +1,81 @@
+import { describe, expect, test } from 'vitest';
+import { planRegisters } from '../../../../../src/commands/rebuild-metastore/restate/plan.ts';
+import { registersText } from '../../../../../src/commands/rebuild-metastore/restate/text.ts';
+import { CHAINS, PARTITIONS } from '../../../../../src/core/restate/values.ts';
+import { decodeSet } from '../../../../../src/engines/restate/format/decode.ts';
+import {
+  HANDOVER,
+  readHandover,
+  withPlaceholders,
+} from '../../../../../src/engines/restate/format/placeholders.ts';
+import { everywhere, evidence, live, waiting } from '../../../../support/restate/evidence.ts';
+import { registersOfThree } from '../../../../support/restate/standingCluster.ts';
+
+const STATED = { nodes: [], plannedAt: 1_800_000_000 };
+const BACKUP = registersOfThree();
+
+/** Plans a rebuild from a backup that lacks the end of the first segment. */
+function plan({ observed = [1, 2, 3].map((id) => waiting(id)), kind = 'etcd', accepted = [] }) {
+  const observation = {
+    evidence: evidence({
+      observed,
+      sets: [decodeSet('backup', 'backup B', BACKUP).set],
+      stored: everywhere({ 0: ['sealed 11/11', 'open 5/5'] }),
+      stated: STATED,
+    }),
+    nodes: observed.map(({ address, ident }) => ({
+      address,
+      answer: { kind: 'answered', ident, caches: new Map() },
+    })),
+    locations: [],
+    controlledBy: 'operator',
+    store: { kind, state: kind === 'etcd' ? 'empty' : 'lost', registers: new Map() },
+    damaged: [],
+  };
+  const consent = { acceptLoss: new Set(), acceptUnproven: new Set(['cluster', ...accepted]) };
+  const made = planRegisters({ command: 'rebuild-metastore', observation, stated: STATED, consent });
+  return { ...made.plan, values: made.values, text: registersText(made.plan, false) };
+}
+
+const ONE_RUNNING = [{ ...waiting(1), ...live(1, {}) }, waiting(2), waiting(3)];
+
+describe('a plan with an end that no register states', () => {
+  test('is not proven while the nodes wait, but needs no consent, because the run checks the end', () => {
+    const { verdict, decision, needs, actions, text } = plan({});
+    expect([verdict, decision, needs]).toEqual(['unproven', 'apply', ['--accept-unproven cluster']]);
+    expect(actions.map(({ step }) => step)).toContain('check the ends');
+    expect(text).toContain('stops before any partition starts');
+    expect(text).not.toMatch(/\bPROVEN/);
+  });
+
+  test('names the risk if the operator accepts it in advance, and still checks the end', () => {
+    const { given, calculatedEnds, text } = plan({ accepted: ['0'] });
+    expect(given).toContain('--accept-unproven 0');
+    expect(calculatedEnds).toEqual(['0_0', '0_1']);
+    expect(text).toContain('nodes may crash');
+    expect(text).not.toContain('stops before any partition starts');
+  });
+
+  test('needs the consent at once if a node keeps running, because that node would start the partitions', () => {
+    const { decision, needs, calculatedEnds, text } = plan({ observed: ONE_RUNNING });
+    expect([decision, calculatedEnds]).toEqual(['refuse', undefined]);
+    expect(needs).toContain('--accept-unproven 0');
+    expect(text).toContain('nodes may crash');
+  });
+
+  test('checks the end if the run restarts that node anyway', () => {
+    expect(plan({ observed: ONE_RUNNING, kind: 'builtin' }).decision).toBe('apply');
+  });
+});
+
+test('the placeholders have no log and no partition, and hand over only the chains that a register states', () => {
+  const { values, unknowns } = plan({});
+  const store = withPlaceholders(values);
+  const { chains, table } = decodeSet('store', 'the store', store).set;
+  expect([chains.logs.size, table.partitions, store.has(HANDOVER)]).toEqual([0, [], false]);
+  const handover = readHandover(store);
+  expect(handover.unknowns).toEqual(unknowns);
+  expect([...handover.registers.get(CHAINS).bytes]).toEqual([...BACKUP.get(CHAINS).bytes]);
+  expect([...handover.registers.get(PARTITIONS).bytes]).toEqual([...values.get(PARTITIONS).bytes]);
+  expect(readHandover(values)).toBeUndefined();
+});
