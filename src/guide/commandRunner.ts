@@ -11,7 +11,7 @@ import type { Assessment } from '../core/findings/assessment.ts';
 import { parseMoment } from '../core/moment.ts';
 import type { AnyConnection } from '../engines/clusters/connection.ts';
 import { inspectDownMembers } from '../engines/metastore/downMembers.ts';
-import { resolveRelativeTime } from '../engines/native/load/cuts.ts';
+import { resolveRelativeTime } from '../engines/native/restore/cuts.ts';
 import { toAbsoluteTime } from '../engines/restate/moments/relativeTime.ts';
 import { findRequirements } from '../plans/requirements.ts';
 import type { Prompter } from '../system/ports.ts';

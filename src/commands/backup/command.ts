@@ -15,10 +15,10 @@ import { backupData, type LogDataBackup } from '../../engines/native/backup/back
 import { prepareDataBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { observeRestore } from '../../engines/native/load/observeRestore.ts';
-import type { Declaration } from '../../engines/native/load/recordRestore.ts';
-import { declareProduction, prepareRestoredBackup } from '../../engines/native/load/recordRestore.ts';
 import { assertCurrent } from '../../engines/native/registers/currentRegister.ts';
+import { observeRestore } from '../../engines/native/restore/observeRestore.ts';
+import type { Declaration } from '../../engines/native/restore/recordRestore.ts';
+import { declareProduction, prepareRestoredBackup } from '../../engines/native/restore/recordRestore.ts';
 import { backupRecords, type RecordsBackup } from '../../engines/restate/backup/backupRecords.ts';
 import { logsIn, saveSet, takeSet } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';

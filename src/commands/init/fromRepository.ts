@@ -13,7 +13,7 @@ import { clusterId } from '../../core/ids.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import { type Driver, listClusters, type StoredCluster } from '../../engines/clusters/storedClusters.ts';
 import { readPrivateKey } from '../../engines/common/signing.ts';
-import { warnOfStaleKey } from '../../engines/native/load/doubts.ts';
+import { warnOfStaleKey } from '../../engines/native/restore/doubts.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { findLineage } from '../../repository/restate/lineage.ts';
 import { SetBackups } from '../../repository/restate/registerSets.ts';

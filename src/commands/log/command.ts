@@ -24,10 +24,10 @@ import {
 } from '../../engines/native/client/appendLines.ts';
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { openLog } from '../../engines/native/connection.ts';
-import { openLaterEntries, recordLaterExport } from '../../engines/native/load/laterEntries.ts';
 import { type ExportSummary, openExport } from '../../engines/native/observe/heldEntries.ts';
 import { assertOneCluster } from '../../engines/native/observe/liveness.ts';
 import { currentRegister } from '../../engines/native/registers/currentRegister.ts';
+import { openLaterEntries, recordLaterExport } from '../../engines/native/restore/laterEntries.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../shared/app.ts';

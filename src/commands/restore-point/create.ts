@@ -11,7 +11,7 @@ import { createNativePoint } from '../../engines/native/backup/createPoint.ts';
 import { type PointOccasion, preparePointBackup } from '../../engines/native/backup/repairData.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { observeRestore } from '../../engines/native/load/observeRestore.ts';
+import { observeRestore } from '../../engines/native/restore/observeRestore.ts';
 import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';

@@ -9,14 +9,14 @@ import { ALL_OBJECTS } from '../../core/restate/objects/objectState.ts';
 import { describeRestoreAs } from '../../core/restorePoint.ts';
 import { requireRestate } from '../../engines/clusters/connection.ts';
 import type { Connection } from '../../engines/native/connection.ts';
-import { resolveRelativeTime } from '../../engines/native/load/cuts.ts';
+import { resolveRelativeTime } from '../../engines/native/restore/cuts.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
-import type { CopyRequest } from '../../engines/restate/load/copyMapping.ts';
-import { withoutPassword } from '../../engines/restate/load/copySchema.ts';
-import { prefersVolumes } from '../../engines/restate/load/target.ts';
 import { assertNotReplaced, followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
+import type { CopyRequest } from '../../engines/restate/restore/copyMapping.ts';
+import { withoutPassword } from '../../engines/restate/restore/copySchema.ts';
+import { prefersVolumes } from '../../engines/restate/restore/target.ts';
 import type { App } from '../shared/app.ts';
 import { type JobKind, listUnreadOptions, NATIVE_JOBS, RESTATE_JOBS } from './jobOptions.ts';
 

@@ -1,5 +1,5 @@
 import { refusal } from '../../core/errors.ts';
-import type { DescribedCluster } from '../../engines/native/load/lineage/clusterHistories.ts';
+import type { DescribedCluster } from '../../engines/native/restore/lineage/clusterHistories.ts';
 import type { Prompter } from '../../system/ports.ts';
 
 /** Asks which of several clusters the operator means, and returns its id. `flag` answers without a terminal. */

@@ -15,9 +15,9 @@ import {
 import { listOf } from '../../core/text.ts';
 import { backUpRestored } from '../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
-import { takeSnapshots } from '../../engines/restate/load/snapshots.ts';
-import { resumeRewound } from '../../engines/restate/load/subscriptions.ts';
 import { findTail } from '../../engines/restate/observe/tails.ts';
+import { takeSnapshots } from '../../engines/restate/restore/snapshots.ts';
+import { resumeRewound } from '../../engines/restate/restore/subscriptions.ts';
 import type { Standby } from '../../engines/restate/standby/context.ts';
 import { observeStandby } from '../../engines/restate/standby/observe.ts';
 import {

@@ -23,7 +23,7 @@ import {
   TO_KEEP_PRODUCTION,
 } from '../../core/restate/standby/standbyHealth.ts';
 import { durationText, listOf } from '../../core/text.ts';
-import type { ArchiveMarks } from '../../engines/restate/load/oldCluster.ts';
+import type { ArchiveMarks } from '../../engines/restate/restore/oldCluster.ts';
 import type { Preview } from '../../engines/restate/standby/observe.ts';
 import type { ProductionCheck } from '../../engines/restate/standby/production.ts';
 import type { Draft } from '../../plans/plan.ts';

@@ -13,7 +13,7 @@ import type { Verification, VerifyProblem } from '../../core/verification.ts';
 import { heaviestFirst, problemsIn, weighProblems } from '../../core/verification.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
 import { openLog } from '../../engines/native/connection.ts';
-import { observeRestore } from '../../engines/native/load/observeRestore.ts';
+import { observeRestore } from '../../engines/native/restore/observeRestore.ts';
 import { verify } from '../../engines/native/verify/verify.ts';
 import type { AckedVerdict, LostEntry } from '../../engines/native/verify/verifyAcked.ts';
 import { parseAcked, verifyAcked } from '../../engines/native/verify/verifyAcked.ts';

@@ -19,12 +19,12 @@ import { findReplacement, readOrigins } from '../../repository/native/lineage/re
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Cluster } from '../native/cluster.ts';
-import type { Preview } from '../native/load/choosePoint.ts';
-import { previewLatest } from '../native/load/choosePoint.ts';
-import type { StoredCut } from '../native/load/cuts.ts';
-import { findExactCut, findNewestCut } from '../native/load/cuts.ts';
-import { AmbiguousHistory } from '../native/load/lineage/chooseHistory.ts';
-import { describeLostWithSameName } from '../native/load/lineage/sameName.ts';
+import type { Preview } from '../native/restore/choosePoint.ts';
+import { previewLatest } from '../native/restore/choosePoint.ts';
+import type { StoredCut } from '../native/restore/cuts.ts';
+import { findExactCut, findNewestCut } from '../native/restore/cuts.ts';
+import { AmbiguousHistory } from '../native/restore/lineage/chooseHistory.ts';
+import { describeLostWithSameName } from '../native/restore/lineage/sameName.ts';
 import { newestPoint } from './backups.ts';
 
 /** Advises the restore of a cluster whose MetaStore and servers are empty. Throws `PortError`. */

@@ -10,7 +10,7 @@ import type { Repository } from '../../repository/repository.ts';
 import { describeCluster } from '../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { observeHistories } from '../native/load/lineage/chooseHistory.ts';
+import { observeHistories } from '../native/restore/lineage/chooseHistory.ts';
 import { loadRestateConfig } from '../restate/backup/savedConfig.ts';
 import { listCurrentClusters, readNewestRegisters } from '../restate/observe/backedUp.ts';
 

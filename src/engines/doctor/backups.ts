@@ -12,9 +12,9 @@ import { RecordArchive } from '../../repository/restate/records/recordArchive.ts
 import type { RestorePoint } from '../../repository/restorePoint.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
 import { openPoints } from '../clusters/connection.ts';
-import { requireNative } from '../native/load/choosePoint.ts';
 import { eachLog } from '../native/manyLogs.ts';
 import { heldLog } from '../native/observe/observePoint.ts';
+import { requireNative } from '../native/restore/choosePoint.ts';
 import { describeArchive } from '../restate/archive/summary.ts';
 import { verifyRestatePoint } from '../restate/backup/pointVolumes.ts';
 import { restatePoint } from '../restate/moments/points.ts';

@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { PARTITIONS } from '../../../src/core/restate/values.ts';
 import { takeBase } from '../../../src/engines/restate/backup/base.ts';
 import { encodePartitionTable } from '../../../src/engines/restate/format/encode.ts';
-import { publishSnapshots, stageSnapshots } from '../../../src/engines/restate/load/snapshots.ts';
+import { publishSnapshots, stageSnapshots } from '../../../src/engines/restate/restore/snapshots.ts';
 import { Bases } from '../../../src/repository/restate/bases/bases.ts';
 import { type Base, CHUNK_BYTES, listFiles } from '../../../src/repository/restate/bases/format.ts';
 import { silentReporter } from '../../../src/system/ports.ts';

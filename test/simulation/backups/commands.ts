@@ -21,11 +21,11 @@ import { createNativePoint } from '../../../src/engines/native/backup/createPoin
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
 import { prepareDataBackup, preparePointBackup } from '../../../src/engines/native/backup/repairData.ts';
 import type { BackedUpCluster, Cluster } from '../../../src/engines/native/cluster.ts';
-import { resolveRelativeTime } from '../../../src/engines/native/load/cuts.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
+import { resolveRelativeTime } from '../../../src/engines/native/restore/cuts.ts';
 import { hasWork } from '../../../src/plans/plan.ts';
 import { withCatalogue } from '../../../src/repository/native/catalogue/store.ts';
 import { applyPeriodPrune } from '../../../src/repository/native/moments/prune.ts';

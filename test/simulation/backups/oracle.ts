@@ -1,6 +1,6 @@
 import { clusterId, type LogId } from '../../../src/core/ids.ts';
-import { findPointToRestore } from '../../../src/engines/native/load/choosePoint.ts';
 import { verifyPoint } from '../../../src/engines/native/observe/verifyPoint.ts';
+import { findPointToRestore } from '../../../src/engines/native/restore/choosePoint.ts';
 import { clusterKey, RestorePoints } from '../../../src/repository/restorePoints.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import type { MomentClaim } from './archive/moments.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { stageSnapshots } from '../../../src/engines/restate/load/snapshots.ts';
+import { stageSnapshots } from '../../../src/engines/restate/restore/snapshots.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { Bases } from '../../../src/repository/restate/bases/bases.ts';
 import { CHUNK_BYTES } from '../../../src/repository/restate/bases/format.ts';

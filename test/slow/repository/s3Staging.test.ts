@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { sha256 } from '../../../src/core/canonical.ts';
-import { stageSnapshots } from '../../../src/engines/restate/load/snapshots.ts';
 import { SnapshotDamage } from '../../../src/engines/restate/moments/source.ts';
+import { stageSnapshots } from '../../../src/engines/restate/restore/snapshots.ts';
 import { S3Bucket } from '../../../src/repository/backends/s3/bucket.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
 import { Bases } from '../../../src/repository/restate/bases/bases.ts';

@@ -13,7 +13,7 @@ import {
 } from '../../../core/restate/application/subscriptions.ts';
 import { takeSet } from '../../../engines/restate/backup/registerSets.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
-import { inspectSubscriptions, resumeSubscriptions } from '../../../engines/restate/load/subscriptions.ts';
+import { inspectSubscriptions, resumeSubscriptions } from '../../../engines/restate/restore/subscriptions.ts';
 
 export const resumedSubscriptionsSchema = z.object({
   applied: z.boolean(),

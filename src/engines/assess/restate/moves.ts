@@ -17,11 +17,11 @@ import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../../restate/format/decode.ts';
-import { findHalfRestored } from '../../restate/load/claim.ts';
 import { readUnlisted, wasSeededAsStandby, withUnlistedClusters } from '../../restate/moments/unlisted.ts';
 import { orUnreadable, readNewestRegisters } from '../../restate/observe/backedUp.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
+import { findHalfRestored } from '../../restate/restore/claim.ts';
 import { readState } from '../../restate/standby/state.ts';
 import { readMark } from '../../restate/standby/switchoverMark.ts';
 

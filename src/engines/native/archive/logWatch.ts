@@ -10,10 +10,10 @@ import type { Moment } from '../../../repository/native/moments/moment.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import { isRecreated, sharesLoglet } from '../backup/recreatedLog.ts';
 import type { DataBackup } from '../cluster.ts';
-import { prepareRestoredBackup } from '../load/recordRestore.ts';
 import { observe } from '../observe/observe.ts';
 import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
+import { prepareRestoredBackup } from '../restore/recordRestore.ts';
 import { ArchivedLog } from './archivedLog.ts';
 import { TailWatch } from './tailWatch.ts';
 

@@ -19,9 +19,9 @@ import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import type { BackedUpCluster } from '../cluster.ts';
-import { findNewestCut } from '../load/cuts.ts';
-import { ClusterHistories } from '../load/lineage/clusterHistories.ts';
 import { verifyCut } from '../observe/verifyPoint.ts';
+import { findNewestCut } from '../restore/cuts.ts';
+import { ClusterHistories } from '../restore/lineage/clusterHistories.ts';
 
 /** What a prune deletes of a cluster from which the current one descends. */
 export interface SourcePrune {

@@ -3,7 +3,7 @@ import { findReplacement } from '../../../repository/native/lineage/restores.ts'
 import type { Alarms } from '../../common/follow/alarms.ts';
 import { runTask } from '../../common/follow/loop.ts';
 import type { BackedUpCluster } from '../cluster.ts';
-import { prepareRestoredBackup } from '../load/recordRestore.ts';
+import { prepareRestoredBackup } from '../restore/recordRestore.ts';
 
 const CHECK_MS = 15_000;
 

@@ -6,9 +6,9 @@ import type { ObjectId } from '../../../core/restate/objects/objectState.ts';
 import { listObjects } from '../../../core/restate/objects/objectState.ts';
 import type { Selection } from '../../../core/restate/objects/selection.ts';
 import type { RestateConnection } from '../connection.ts';
-import { IncompatibleProgram } from '../load/loader.ts';
-import { type NodeOpener, type PastNode, preparePastNode } from '../load/pastNode.ts';
 import { useMoment } from '../moments/select.ts';
+import { IncompatibleProgram } from '../restore/loader.ts';
+import { type NodeOpener, type PastNode, preparePastNode } from '../restore/pastNode.ts';
 import { AdminClient } from './adminClient.ts';
 import { listQueuedEdits } from './serviceState.ts';
 

@@ -15,7 +15,7 @@ import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { isWrittenBy18 } from '../format/producers.ts';
-import { raise } from '../load/registers.ts';
+import { raise } from '../restore/registers.ts';
 import { readNewestSet } from './intendedReplication.ts';
 import { readRegister } from './state.ts';
 

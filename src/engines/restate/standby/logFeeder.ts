@@ -11,8 +11,8 @@ import type { ClusterView } from '../archive/clusterWatch.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, requireDecoded } from '../format/decode.ts';
 import { patchChains } from '../format/encode.ts';
-import { splitBySize } from '../load/records.ts';
 import { patchRegister } from '../registers/patch.ts';
+import { splitBySize } from '../restore/records.ts';
 import { readRegister } from './state.ts';
 
 export type ReadRecords = (span: Span) => AsyncIterable<readonly ArchivedRecord[]>;

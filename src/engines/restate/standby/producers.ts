@@ -10,9 +10,9 @@ import type { StandbyCut, StandbyState } from '../../../core/restate/standby/sta
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { decodeProducedEvent } from '../format/producers.ts';
-import type { Records } from '../load/kafkaOffsets.ts';
-import { findProducers } from '../load/producers.ts';
-import { raise } from '../load/registers.ts';
+import type { Records } from '../restore/kafkaOffsets.ts';
+import { findProducers } from '../restore/producers.ts';
+import { raise } from '../restore/registers.ts';
 import type { Standby } from './context.ts';
 import { findSubscriptions } from './subscriptions.ts';
 

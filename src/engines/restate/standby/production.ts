@@ -7,7 +7,7 @@ import { withMethods } from '../../../system/ports.ts';
 import type { RestateConnection } from '../connection.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
-import { type ArchiveMarks, askNodes, findClusterSigns } from '../load/oldCluster.ts';
+import { type ArchiveMarks, askNodes, findClusterSigns } from '../restore/oldCluster.ts';
 import type { Standby } from './context.ts';
 import { findMisfits } from './rehearsal.ts';
 import { readRegister } from './state.ts';

@@ -15,13 +15,13 @@ import type { HistoryTail } from '../../../repository/restate/records/historyTai
 import { listUncheckedSnapshots } from '../../../repository/restate/records/moments.ts';
 import { decodeChains, decodedOrUndefined, decodePartitionTable } from '../format/decode.ts';
 import { decodeOwner } from '../format/partitionSnapshots.ts';
-import { assertOwnDestination, withDestination } from '../load/destination.ts';
-import { Loader } from '../load/loader.ts';
-import { readRequirements } from '../load/requirements.ts';
-import { observeTarget } from '../load/target.ts';
 import { listContinuedSources } from '../moments/candidates.ts';
 import { decodeBaseRegisters, readBase, SnapshotDamage, type Source } from '../moments/source.ts';
 import { writeUnlisted } from '../moments/unlisted.ts';
+import { assertOwnDestination, withDestination } from '../restore/destination.ts';
+import { Loader } from '../restore/loader.ts';
+import { readRequirements } from '../restore/requirements.ts';
+import { observeTarget } from '../restore/target.ts';
 import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
 import { withIntendedReplication } from './intendedReplication.ts';

@@ -14,7 +14,7 @@ import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { requireDecoded } from '../format/decode.ts';
 import { withJsonSchemas } from '../format/jsonSchemas.ts';
-import { raise } from '../load/registers.ts';
+import { raise } from '../restore/registers.ts';
 
 /** The registers that vlog-dr adds to a standby's metadata store. Restate never reads them. */
 

@@ -4,7 +4,7 @@ import type { StandbyCut, StandbyState } from '../../../core/restate/standby/sta
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { listSubscriptions } from '../format/subscriptions.ts';
-import { planSubscriptions } from '../load/kafkaOffsets.ts';
+import { planSubscriptions } from '../restore/kafkaOffsets.ts';
 import type { Standby } from './context.ts';
 import { loadServices } from './state.ts';
 

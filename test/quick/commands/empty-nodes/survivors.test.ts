@@ -13,7 +13,7 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { NODES, PARTITIONS } from '../../../../src/core/restate/values.ts';
 import { observeLostMajority } from '../../../../src/engines/restate/archive/lostMajority.ts';
 import { encodePartitionTable } from '../../../../src/engines/restate/format/encode.ts';
-import { describeUnread, recordUnread } from '../../../../src/engines/restate/load/unread.ts';
+import { describeUnread, recordUnread } from '../../../../src/engines/restate/restore/unread.ts';
 import { runSteps } from '../../../../src/plans/steps.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { FINGERPRINT } from '../../../support/restate/evidence.ts';

@@ -8,9 +8,9 @@ import { createNativePoint } from '../../../../src/engines/native/backup/createP
 import { applyPrune, planPruneBackups } from '../../../../src/engines/native/backup/prune.ts';
 import { testRestore } from '../../../../src/engines/native/backup/testSnapshots.ts';
 import type { BackedUpCluster } from '../../../../src/engines/native/cluster.ts';
-import { requireNative } from '../../../../src/engines/native/load/choosePoint.ts';
-import { openCut } from '../../../../src/engines/native/load/openCut.ts';
 import { checkPointDoubt } from '../../../../src/engines/native/observe/pointDoubt.ts';
+import { requireNative } from '../../../../src/engines/native/restore/choosePoint.ts';
+import { openCut } from '../../../../src/engines/native/restore/openCut.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';

@@ -9,7 +9,7 @@ import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/native/backup/pruneReplaced.ts';
-import { findPointToRestore } from '../../../../src/engines/native/load/choosePoint.ts';
+import { findPointToRestore } from '../../../../src/engines/native/restore/choosePoint.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { createObject } from '../../../../src/repository/documents.ts';
 import { allDataPrefix, objectOfKey } from '../../../../src/repository/native/data/format.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
-import { openLaterEntries } from '../../../../src/engines/native/load/laterEntries.ts';
+import { openLaterEntries } from '../../../../src/engines/native/restore/laterEntries.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { LOG, payloads } from '../../../support/cluster.ts';
 import { followAdvice } from '../../../support/followAdvice.ts';

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { findNewestCut } from '../../../../src/engines/native/load/cuts.ts';
+import { findNewestCut } from '../../../../src/engines/native/restore/cuts.ts';
 import { findArchivedMoment } from '../../../../src/repository/native/moments/moments.ts';
 import { BatchWriter } from '../../../../src/repository/native/moments/writer.ts';
 import { startAgedSite } from '../../../support/agedSite.ts';

@@ -9,7 +9,7 @@ import { formatTime } from '../../../../src/core/moment.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { clientPorts } from '../../../../src/engines/native/cluster.ts';
-import { listArchiveWindows } from '../../../../src/engines/native/load/cuts.ts';
+import { listArchiveWindows } from '../../../../src/engines/native/restore/cuts.ts';
 import { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
 import { listRecords } from '../../../../src/repository/native/lineage/origins.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';

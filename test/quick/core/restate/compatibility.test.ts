@@ -7,7 +7,7 @@ import {
   listVersionAssumptions,
   type Requirements,
 } from '../../../../src/core/restate/nodes/compatibility.ts';
-import { assertReadyForDowngrade } from '../../../../src/engines/restate/load/settings.ts';
+import { assertReadyForDowngrade } from '../../../../src/engines/restate/restore/settings.ts';
 import { realClock } from '../../../support/realClock.ts';
 
 const backup = (version: string, more: Partial<Requirements> = {}): Requirements => ({

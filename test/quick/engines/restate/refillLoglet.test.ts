@@ -1,7 +1,7 @@
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { refillLoglet } from '../../../../src/engines/restate/load/records.ts';
+import { refillLoglet } from '../../../../src/engines/restate/restore/records.ts';
 import { realClock } from '../../../support/realClock.ts';
 
 const UNLIMITED = { reserve: async () => (send) => send() };

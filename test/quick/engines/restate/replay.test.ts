@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { PortError } from '../../../../src/core/errors.ts';
-import { followReplay } from '../../../../src/engines/restate/load/replay.ts';
+import { followReplay } from '../../../../src/engines/restate/restore/replay.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 
 const LOGS = ['0', '1'].map((logId) => ({ logId, from: 101n, end: 60_101n }));

@@ -16,8 +16,8 @@ import {
   withResumed,
 } from '../../../../src/engines/restate/format/subscriptions.ts';
 import { inflate } from '../../../../src/engines/restate/format/zstandard.ts';
-import { resolveMapping } from '../../../../src/engines/restate/load/copyMapping.ts';
-import { isolateRegisters, listEndpoints } from '../../../../src/engines/restate/load/copySchema.ts';
+import { resolveMapping } from '../../../../src/engines/restate/restore/copyMapping.ts';
+import { isolateRegisters, listEndpoints } from '../../../../src/engines/restate/restore/copySchema.ts';
 import { ENCODINGS, recordedSchema } from '../../../support/restate/recordedSchemas.ts';
 
 test('the compact encoding is written exactly as Restate writes it', () => {

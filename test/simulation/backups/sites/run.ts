@@ -5,7 +5,7 @@ import { applySourcesPrune, planSourcesPrune } from '../../../../src/engines/nat
 import {
   declareProduction,
   prepareRestoredBackup,
-} from '../../../../src/engines/native/load/recordRestore.ts';
+} from '../../../../src/engines/native/restore/recordRestore.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
 import { closeAbandonedPeriods, pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';

@@ -5,7 +5,7 @@ import {
   testRestore,
   testRestoreResultSchema,
 } from '../../../../src/engines/native/backup/testSnapshots.ts';
-import { requireNative } from '../../../../src/engines/native/load/choosePoint.ts';
+import { requireNative } from '../../../../src/engines/native/restore/choosePoint.ts';
 import { openFileRepository } from '../../../../src/repository/backends/file.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';

@@ -3,8 +3,8 @@ import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import { readNextOffsets } from '../../../../src/engines/restate/load/kafkaOffsets.ts';
 import { GrpcRestateCluster } from '../../../../src/engines/restate/restateCluster.ts';
+import { readNextOffsets } from '../../../../src/engines/restate/restore/kafkaOffsets.ts';
 import {
   readItems,
   rewindAsPrinted,

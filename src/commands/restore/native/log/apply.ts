@@ -5,7 +5,7 @@ import {
   readBackSpans,
   recordLoss,
   writeManifest,
-} from '../../../../engines/native/load/installArchives.ts';
+} from '../../../../engines/native/restore/installArchives.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { applier, type Procedure } from '../../../../plans/steps.ts';
 import type { LogArchive } from '../../../../repository/native/data/logArchive.ts';

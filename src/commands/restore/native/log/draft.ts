@@ -14,7 +14,7 @@ import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.
 import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/tail.ts';
 import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
-import type { SegmentInNeed } from '../../../../engines/native/load/observeLog.ts';
+import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 

@@ -6,7 +6,7 @@ import type { LogId } from '../../../../core/ids.ts';
 import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
 import { findPointDoubt } from '../../../../core/restorePoint.ts';
 import { listOf } from '../../../../core/text.ts';
-import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
+import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';

@@ -9,15 +9,16 @@ import { formatTime } from '../../../../core/moment.ts';
 import { isRestoredFrom } from '../../../../core/restorePoint.ts';
 import { listed, listOf, logsText } from '../../../../core/text.ts';
 import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
-import { findExactCut } from '../../../../engines/native/load/cuts.ts';
-import { admitStores, observeEmptyServers } from '../../../../engines/native/load/emptyServers.ts';
-import { inheritAll } from '../../../../engines/native/load/inherit.ts';
-import { dropLeftovers } from '../../../../engines/native/load/leftovers.ts';
-import { observeRestore } from '../../../../engines/native/load/observeRestore.ts';
-import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
-import { openCut } from '../../../../engines/native/load/openCut.ts';
-import { proveMayRestore } from '../../../../engines/native/load/placeRestored.ts';
-import type { PlannedRestore, Restoring } from '../../../../engines/native/load/recordRestore.ts';
+import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';
+import { findExactCut } from '../../../../engines/native/restore/cuts.ts';
+import { admitStores, observeEmptyServers } from '../../../../engines/native/restore/emptyServers.ts';
+import { inheritAll } from '../../../../engines/native/restore/inherit.ts';
+import { dropLeftovers } from '../../../../engines/native/restore/leftovers.ts';
+import { observeRestore } from '../../../../engines/native/restore/observeRestore.ts';
+import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
+import { openCut } from '../../../../engines/native/restore/openCut.ts';
+import { proveMayRestore } from '../../../../engines/native/restore/placeRestored.ts';
+import type { PlannedRestore, Restoring } from '../../../../engines/native/restore/recordRestore.ts';
 import {
   beginRestore,
   enterStage,
@@ -25,10 +26,9 @@ import {
   mayInherit,
   recordDamage,
   withdrawIfAbandoned,
-} from '../../../../engines/native/load/recordRestore.ts';
-import type { RefillGoal, RefillRequest } from '../../../../engines/native/load/refillLog.ts';
-import { type RefillLog, refillLogs } from '../../../../engines/native/load/refillLog.ts';
-import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';
+} from '../../../../engines/native/restore/recordRestore.ts';
+import type { RefillGoal, RefillRequest } from '../../../../engines/native/restore/refillLog.ts';
+import { type RefillLog, refillLogs } from '../../../../engines/native/restore/refillLog.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, runSteps } from '../../../../plans/steps.ts';

@@ -17,9 +17,9 @@ import {
 import type { RestoreStatus, UnfinishedRestore } from '../../../../core/restoreStatus.ts';
 import { hasStepsLeft } from '../../../../core/restoreStatus.ts';
 import { listed, listOf, logsText, ranges } from '../../../../core/text.ts';
-import type { EmptyServers } from '../../../../engines/native/load/emptyServers.ts';
-import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
+import type { EmptyServers } from '../../../../engines/native/restore/emptyServers.ts';
+import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { type RestorePointPlan, toPlannedPoint } from './schema.ts';

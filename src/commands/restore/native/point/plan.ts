@@ -4,7 +4,7 @@ import { formatTime } from '../../../../core/moment.ts';
 import { exportLaterCommand } from '../../../../core/restoreState.ts';
 import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
-import type { OpenCut } from '../../../../engines/native/load/openCut.ts';
+import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner } from '../../../../plans/steps.ts';

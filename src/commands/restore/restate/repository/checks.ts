@@ -4,10 +4,10 @@ import { findIncompatibilities } from '../../../../core/restate/nodes/compatibil
 import { findTargetObstacles, listEmptyNodes } from '../../../../core/restate/restore/target.ts';
 import type { FoundSet } from '../../../../core/restate/sets.ts';
 import type { RestateContext } from '../../../../engines/restate/context.ts';
-import { withDestination } from '../../../../engines/restate/load/destination.ts';
-import { findClusterSigns, type Search } from '../../../../engines/restate/load/oldCluster.ts';
-import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
-import { digestContent, observeTarget } from '../../../../engines/restate/load/target.ts';
+import { withDestination } from '../../../../engines/restate/restore/destination.ts';
+import { findClusterSigns, type Search } from '../../../../engines/restate/restore/oldCluster.ts';
+import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
+import { digestContent, observeTarget } from '../../../../engines/restate/restore/target.ts';
 import type { RestoreClusterPlan } from './draft.ts';
 
 /**

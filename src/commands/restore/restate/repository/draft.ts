@@ -47,8 +47,8 @@ import {
 } from '../../../../core/restate/restore/target.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { ReplayedEdit } from '../../../../engines/restate/history/replayedEdits.ts';
-import type { ArchiveMarks } from '../../../../engines/restate/load/oldCluster.ts';
 import type { OtherCandidate } from '../../../../engines/restate/moments/lineage/replacement.ts';
+import type { ArchiveMarks } from '../../../../engines/restate/restore/oldCluster.ts';
 import { type Draft, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';

@@ -1,6 +1,6 @@
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import type { RestateConnection } from '../../../../engines/restate/connection.ts';
-import { storeMeasurement, withWatchMs } from '../../../../engines/restate/load/measure.ts';
+import { storeMeasurement, withWatchMs } from '../../../../engines/restate/restore/measure.ts';
 import { type Clock, steadyClock } from '../../../../system/ports.ts';
 import type { RestatePlanKind } from '../../../shared/planTarget.ts';
 import type { RestoreClusterPlan } from './draft.ts';

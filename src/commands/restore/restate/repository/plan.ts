@@ -7,12 +7,12 @@ import { needsAttention } from '../../../../core/restate/application/application
 import { RESUME_FLAG } from '../../../../core/restate/application/subscriptions.ts';
 import { momentText } from '../../../../core/text.ts';
 import { requireBackups } from '../../../../engines/restate/connection.ts';
-import { isolateRegisters } from '../../../../engines/restate/load/copySchema.ts';
-import { Loader } from '../../../../engines/restate/load/loader.ts';
-import { pauseSubscriptions } from '../../../../engines/restate/load/subscriptions.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/unlisted.ts';
 import { findFailingInvocations } from '../../../../engines/restate/observe/failingInvocations.ts';
+import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
+import { Loader } from '../../../../engines/restate/restore/loader.ts';
+import { pauseSubscriptions } from '../../../../engines/restate/restore/subscriptions.ts';
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../../shared/planTarget.ts';

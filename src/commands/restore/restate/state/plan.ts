@@ -17,8 +17,8 @@ import { viewCluster } from '../../../../engines/restate/history/laterRecords.ts
 import { connectToPast } from '../../../../engines/restate/history/pastMoment.ts';
 import { loadState, savedStatePath } from '../../../../engines/restate/history/savedState.ts';
 import { matchSelection, readServiceState } from '../../../../engines/restate/history/serviceState.ts';
-import { type NodeOpener, preparePastNode } from '../../../../engines/restate/load/pastNode.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/unlisted.ts';
+import { type NodeOpener, preparePastNode } from '../../../../engines/restate/restore/pastNode.ts';
 import { exitByDecision, nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../../shared/planTarget.ts';

@@ -11,7 +11,6 @@ import { checkCopies } from '../../../../engines/restate/backup/pointVolumes.ts'
 import { backUpRestored } from '../../../../engines/restate/backup/registerSets.ts';
 import type { RegisterKeep } from '../../../../engines/restate/cluster.ts';
 import { registerValue } from '../../../../engines/restate/format/encode.ts';
-import { pauseSubscriptions, resumeRewound } from '../../../../engines/restate/load/subscriptions.ts';
 import {
   awaitNodesJoined,
   identAt,
@@ -21,6 +20,7 @@ import { nodeStep, startNodeStep, stopNodeStep } from '../../../../engines/resta
 import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import { findTail } from '../../../../engines/restate/observe/tails.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
+import { pauseSubscriptions, resumeRewound } from '../../../../engines/restate/restore/subscriptions.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { type Procedure, summarized } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';

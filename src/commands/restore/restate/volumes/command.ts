@@ -7,10 +7,10 @@ import { listKnownSubscriptions } from '../../../../core/restate/application/sub
 import { hasIngestionApi } from '../../../../core/restate/nodes/compatibility.ts';
 import { observeForRestore } from '../../../../engines/restate/backup/pointVolumes.ts';
 import { type RestateConnection, requireBackups } from '../../../../engines/restate/connection.ts';
-import { planSubscriptions, type Records } from '../../../../engines/restate/load/kafkaOffsets.ts';
-import { findProducers } from '../../../../engines/restate/load/producers.ts';
-import { readRequirements } from '../../../../engines/restate/load/requirements.ts';
 import { restatePoint } from '../../../../engines/restate/moments/points.ts';
+import { planSubscriptions, type Records } from '../../../../engines/restate/restore/kafkaOffsets.ts';
+import { findProducers } from '../../../../engines/restate/restore/producers.ts';
+import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import { Bases } from '../../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../../repository/restate/records/recordArchive.ts';

@@ -10,10 +10,10 @@ import {
   encodeFlexbuffers,
   formatJson,
 } from '../../../../../src/engines/restate/format/flexbuffers.ts';
-import { resolveMapping } from '../../../../../src/engines/restate/load/copyMapping.ts';
-import { isolateRegisters } from '../../../../../src/engines/restate/load/copySchema.ts';
-import { assertOwnDestination } from '../../../../../src/engines/restate/load/destination.ts';
-import { listUsedAddresses } from '../../../../../src/engines/restate/load/usedAddresses.ts';
+import { resolveMapping } from '../../../../../src/engines/restate/restore/copyMapping.ts';
+import { isolateRegisters } from '../../../../../src/engines/restate/restore/copySchema.ts';
+import { assertOwnDestination } from '../../../../../src/engines/restate/restore/destination.ts';
+import { listUsedAddresses } from '../../../../../src/engines/restate/restore/usedAddresses.ts';
 import { SampleArchive } from '../../../../support/restate/sampleArchive.ts';
 
 const http = (id: string, address: string) => ({

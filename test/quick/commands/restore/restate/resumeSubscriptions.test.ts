@@ -5,7 +5,7 @@ import { SCHEMA } from '../../../../../src/core/restate/values.ts';
 import { readKafkaState } from '../../../../../src/engines/restate/client/kafka.ts';
 import { encodeFlexbuffers } from '../../../../../src/engines/restate/format/flexbuffers.ts';
 import { listSubscriptions, withPaused } from '../../../../../src/engines/restate/format/subscriptions.ts';
-import { resumeRewound } from '../../../../../src/engines/restate/load/subscriptions.ts';
+import { resumeRewound } from '../../../../../src/engines/restate/restore/subscriptions.ts';
 import { FINGERPRINT } from '../../../../support/restate/evidence.ts';
 import { hurriedClock } from '../../../../support/restate/faultyBroker.ts';
 import { clusterRegisters, runningCluster } from '../../../../support/restate/lostCluster.ts';
