@@ -1,9 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Chain, extendChain, identityOf, lastSegment, trimChain } from '../src/core/chain.ts';
 import { isPortError } from '../src/core/errors.ts';
 import { type LogId, logId, logletId } from '../src/core/ids.ts';
+import { type Chain, extendChain, identityOf, lastSegment, trimChain } from '../src/core/native/chain.ts';
 import type { FollowEvent } from '../src/engines/common/follow/status.ts';
 import { splitLines } from '../src/log/http/connection.ts';
 import { documentRefs } from '../src/repository/native/snapshots/read.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { lastSegment } from '../src/core/chain.ts';
 import { logId } from '../src/core/ids.ts';
+import { lastSegment } from '../src/core/native/chain.ts';
 import { DAY_MS, HOUR_MS } from '../src/core/quantities.ts';
 import { refreshCatalogue } from '../src/repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../src/repository/native/data/logArchive.ts';

@@ -11,7 +11,7 @@ import type { App } from './commands/shared/app.ts';
 import type { CredentialFiles } from './config/config.ts';
 import { causeOf, DrError } from './core/errors.ts';
 import { clusterId, serverId } from './core/ids.ts';
-import type { Room } from './core/logletState.ts';
+import type { Room } from './core/native/logletState.ts';
 import type {
   LogServerLaunch,
   MetaStoreLaunch,

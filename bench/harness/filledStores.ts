@@ -1,16 +1,16 @@
 import { digestsOnce, sha256 } from '../../src/core/canonical.ts';
-import { type Chain, extendChain } from '../../src/core/chain.ts';
 import { crc32c } from '../../src/core/codec/common.ts';
+import type { NodesetMember } from '../../src/core/durability.ts';
+import { incarnation, type LogId, logId, logletId, type ServerId, serverId } from '../../src/core/ids.ts';
+import { LIMITS } from '../../src/core/limits.ts';
+import { type Chain, extendChain } from '../../src/core/native/chain.ts';
 import {
   type Descriptor,
   type LineageEntry,
   successorDescriptor,
   toSegment,
-} from '../../src/core/descriptor.ts';
-import type { NodesetMember } from '../../src/core/durability.ts';
-import { FIRST_GENERATION } from '../../src/core/generation.ts';
-import { incarnation, type LogId, logId, logletId, type ServerId, serverId } from '../../src/core/ids.ts';
-import { LIMITS } from '../../src/core/limits.ts';
+} from '../../src/core/native/descriptor.ts';
+import { FIRST_GENERATION } from '../../src/core/native/generation.ts';
 import { openStore, ownership } from '../../src/log/server/lmdb/open.ts';
 import type { LmdbLogStore } from '../../src/log/server/lmdb/store.ts';
 import type { LogletRecord, Write } from '../../src/log/server/store.ts';

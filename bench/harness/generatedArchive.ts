@@ -1,7 +1,7 @@
 import { ulid } from 'ulidx';
-import { type Chain, lastSegment } from '../../src/core/chain.ts';
 import { crc32c } from '../../src/core/codec/common.ts';
 import type { Position } from '../../src/core/ids.ts';
+import { type Chain, lastSegment } from '../../src/core/native/chain.ts';
 import { refreshCatalogue } from '../../src/repository/native/catalogue/refresh.ts';
 import type { LogArchive } from '../../src/repository/native/data/logArchive.ts';
 import { diffMoments } from '../../src/repository/native/moments/moment.ts';

@@ -2,7 +2,7 @@ import type { NextCommand } from '../core/commandLine.ts';
 import type { CommandPath } from '../core/commandPaths.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { refusal, usageError } from '../core/errors.ts';
-import type { Room } from '../core/logletState.ts';
+import type { Room } from '../core/native/logletState.ts';
 import type { Advice } from '../core/text.ts';
 import type { Clock, Prompter, Random, Reporter } from '../system/ports.ts';
 import type { ListName, OptionGroup, OptionSpec } from './declarations.ts';

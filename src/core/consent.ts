@@ -1,4 +1,4 @@
-import type { Consent } from './reconstruct/consent.ts';
+import type { Consent } from './native/reconstruct/consent.ts';
 
 /**
  * The risks that an operator accepts, each with a flag of the same name and its meaning. `--yes` accepts none

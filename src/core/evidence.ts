@@ -1,13 +1,13 @@
 import { z } from 'zod';
 import type { Span } from './archive.ts';
-import type { Chain } from './chain.ts';
 import type { Frozen, verdictSchema } from './codec/common.ts';
 import type { Location } from './durability.ts';
-import type { Generation } from './generation.ts';
 import type { ClusterId, Interval, LogId, LogletId, Position, ServerId, StoreId } from './ids.ts';
-import type { StoreKind } from './logletKinds.ts';
-import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './logletState.ts';
-import type { RegisterLimit } from './registerSize.ts';
+import type { Chain } from './native/chain.ts';
+import type { Generation } from './native/generation.ts';
+import type { StoreKind } from './native/logletKinds.ts';
+import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from './native/logletState.ts';
+import type { RegisterLimit } from './native/registerSize.ts';
 
 /** Why this machine cannot use a running server. `reply` stands for an answer that it did not expect. */
 export type AccessFailure = 'credentials' | 'tls' | 'reply';

@@ -2,7 +2,7 @@ import { ascending } from './compare.ts';
 import { type Durability, domainOf, type NodesetMember, namedScopes, zoneOf } from './durability.ts';
 import { assertNever } from './errors.ts';
 import type { ServerId } from './ids.ts';
-import { replicaGroups } from './stripes.ts';
+import { replicaGroups } from './native/stripes.ts';
 
 /**
  * Quorum systems (Flexible Paxos). A system is a list of alternatives, and each alternative is a list of

@@ -1,7 +1,7 @@
 import { grouped } from '../core/compare.ts';
 import { type Assessment, remembersRegisters } from '../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../core/findings/margin.ts';
-import { isEnsemble } from '../core/logletKinds.ts';
+import { isEnsemble } from '../core/native/logletKinds.ts';
 import { splitList } from '../core/quantities.ts';
 import { listDownVoters } from '../core/voters.ts';
 import type { DownMember } from '../engines/metastore/downMembers.ts';

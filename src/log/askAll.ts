@@ -1,6 +1,6 @@
 import { attempt, isPortError, type PortError, reasonOf } from '../core/errors.ts';
 import type { ServerId } from '../core/ids.ts';
-import type { ServerStatus } from '../core/logletState.ts';
+import type { ServerStatus } from '../core/native/logletState.ts';
 import type { Answer, LogServer, Refusal } from './logServer.ts';
 
 /** One server's response, or the reason why there was none. */

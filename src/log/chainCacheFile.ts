@@ -1,9 +1,9 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Chain } from '../core/chain.ts';
 import { decodeRegister, encodeRegister } from '../core/codec/chain.ts';
 import { PortError } from '../core/errors.ts';
 import { type LogId, logId } from '../core/ids.ts';
+import type { Chain } from '../core/native/chain.ts';
 import { isFileError, makeDirectory, replaceFile } from '../system/durableFile.ts';
 import type { ChainCache } from './metaStore.ts';
 

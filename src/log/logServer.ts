@@ -1,11 +1,11 @@
 import type { z } from 'zod';
 import type { Span } from '../core/archive.ts';
-import type { Entry } from '../core/chain.ts';
 import type { Frozen } from '../core/codec/common.ts';
-import type { Descriptor } from '../core/descriptor.ts';
-import type { Generation } from '../core/generation.ts';
 import type { ClusterId, LogId, LogletId, Position, ServerId, StoreId } from '../core/ids.ts';
-import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../core/logletState.ts';
+import type { Entry } from '../core/native/chain.ts';
+import type { Descriptor } from '../core/native/descriptor.ts';
+import type { Generation } from '../core/native/generation.ts';
+import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../core/native/logletState.ts';
 import type {
   appendOutcomeSchema,
   inventoryItemSchema,

@@ -1,7 +1,7 @@
-import type { Chain, ChainIdentity } from '../core/chain.ts';
 import type { MetaStoreHealth } from '../core/codec/chain.ts';
 import type { LogId } from '../core/ids.ts';
-import type { RegisterLimit } from '../core/registerSize.ts';
+import type { Chain, ChainIdentity } from '../core/native/chain.ts';
+import type { RegisterLimit } from '../core/native/registerSize.ts';
 
 export type { MetaStoreHealth };
 

@@ -2,10 +2,10 @@ import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import { attempt, PortError } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
-import type { RestoreState } from '../core/restoreState.ts';
-import { restoreStateSchema } from '../core/restoreState.ts';
-import type { RestoreStatus } from '../core/restoreStatus.ts';
-import { judgeRestore } from '../core/restoreStatus.ts';
+import type { RestoreState } from '../core/native/restoreState.ts';
+import { restoreStateSchema } from '../core/native/restoreState.ts';
+import type { RestoreStatus } from '../core/native/restoreStatus.ts';
+import { judgeRestore } from '../core/native/restoreStatus.ts';
 import type { MetaStore } from './metaStore.ts';
 
 export interface ClusterMetaStore {

@@ -1,7 +1,7 @@
 import { canonicalJson, sha256 } from '../core/canonical.ts';
-import { type Chain, chainDigest } from '../core/chain.ts';
 import { DrError, isPortError } from '../core/errors.ts';
-import type { Generation } from '../core/generation.ts';
+import { type Chain, chainDigest } from '../core/native/chain.ts';
+import type { Generation } from '../core/native/generation.ts';
 import type { Clock } from '../system/ports.ts';
 import {
   documentKey,

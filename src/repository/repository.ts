@@ -1,7 +1,7 @@
 import type { Decoded } from '../core/codec/chain.ts';
 import { isPortError, PortError, UnknownVersion } from '../core/errors.ts';
 import type { ClusterId } from '../core/ids.ts';
-import type { Inheritance, LogletLocation } from '../core/inheritance.ts';
+import type { Inheritance, LogletLocation } from '../core/native/inheritance.ts';
 import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
 import type { KeyRange } from './keyRange.ts';

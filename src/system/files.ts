@@ -2,7 +2,7 @@ import { statSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { DrError, isFailure, messageOf } from '../core/errors.ts';
-import type { Room } from '../core/logletState.ts';
+import type { Room } from '../core/native/logletState.ts';
 import * as durable from './durableFile.ts';
 
 /** Writes the file whole or not at all, durably. Throws `E_DISK`. */

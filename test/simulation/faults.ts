@@ -1,5 +1,5 @@
 import type { LogletId, ServerId } from '../../src/core/ids.ts';
-import { isOwn } from '../../src/core/stripes.ts';
+import { isOwn } from '../../src/core/native/stripes.ts';
 import type { MemoryLogServer } from '../support/memory/logServer.ts';
 import type { Rng } from './sim/rng.ts';
 import type { World } from './sim/world.ts';

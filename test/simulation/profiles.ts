@@ -1,4 +1,4 @@
-import type { SnapshotPolicy } from '../../src/core/chain.ts';
+import type { SnapshotPolicy } from '../../src/core/native/chain.ts';
 import { AIMED } from './aimed.ts';
 import type { Disaster, FaultBudget, Scenario } from './scenario.ts';
 import { CALM, type Weather } from './sim/network.ts';

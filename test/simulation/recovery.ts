@@ -5,8 +5,8 @@ import { planSchema } from '../../src/commands/rebuild-metastore/native/schema.t
 import { toJson } from '../../src/core/codec/common.ts';
 import { DrError, isPortError, type PortError } from '../../src/core/errors.ts';
 import { type LogId, type LogletId, recoveryId } from '../../src/core/ids.ts';
-import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
-import type { LogResult } from '../../src/core/reconstruct/rebuild.ts';
+import { type Consent, NO_CONSENT } from '../../src/core/native/reconstruct/consent.ts';
+import type { LogResult } from '../../src/core/native/reconstruct/rebuild.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe/observe.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 import { createJournal, type JournalRecord } from '../../src/runs/journal.ts';

@@ -1,5 +1,5 @@
-import { type Chain, lastSegment } from '../../src/core/chain.ts';
 import type { LogId, ServerId } from '../../src/core/ids.ts';
+import { type Chain, lastSegment } from '../../src/core/native/chain.ts';
 import { toArray } from '../../src/system/concurrency.ts';
 import { MemoryMetaStore } from '../support/memory/metaStore.ts';
 import { admit, start, wipe } from './faults.ts';

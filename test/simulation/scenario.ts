@@ -1,6 +1,6 @@
-import type { SnapshotPolicy } from '../../src/core/chain.ts';
 import type { Durability, SuccessorRule } from '../../src/core/durability.ts';
 import { serverId } from '../../src/core/ids.ts';
+import type { SnapshotPolicy } from '../../src/core/native/chain.ts';
 import { MOMENTS, type Moment } from './oracle/oracle.ts';
 import { NO_FAULTS, PROFILES } from './profiles.ts';
 import type { Weather } from './sim/network.ts';

@@ -1,5 +1,5 @@
-import { lastSegment } from '../../src/core/chain.ts';
 import type { LogId, ServerId } from '../../src/core/ids.ts';
+import { lastSegment } from '../../src/core/native/chain.ts';
 import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { start } from './faults.ts';
 import type { Rng } from './sim/rng.ts';

@@ -1,8 +1,8 @@
-import type { SnapshotPolicy } from '../../src/core/chain.ts';
 import type { Durability, NodesetMember, SuccessorRule } from '../../src/core/durability.ts';
 import type { Observation } from '../../src/core/evidence.ts';
 import type { LogId, LogletId, ServerId, StoreId } from '../../src/core/ids.ts';
-import type { LogletState } from '../../src/core/logletState.ts';
+import type { SnapshotPolicy } from '../../src/core/native/chain.ts';
+import type { LogletState } from '../../src/core/native/logletState.ts';
 
 /** A loglet that the observation mentions, or a hypothetical one that was not observed. */
 export interface Loglet {

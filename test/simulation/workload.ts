@@ -1,6 +1,6 @@
-import { type Chain, lastSegment } from '../../src/core/chain.ts';
 import { DrError } from '../../src/core/errors.ts';
 import type { LogId, Position } from '../../src/core/ids.ts';
+import { type Chain, lastSegment } from '../../src/core/native/chain.ts';
 import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { chores } from './chores.ts';
 import { pointsAmidGossip } from './points.ts';

@@ -1,6 +1,6 @@
 import { ulid } from 'ulidx';
-import { lastSegment } from '../../src/core/chain.ts';
 import { crc32c } from '../../src/core/codec/common.ts';
+import { lastSegment } from '../../src/core/native/chain.ts';
 import { Upkeep, type UpkeepOptions } from '../../src/engines/native/archive/upkeep.ts';
 import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { withCatalogue } from '../../src/repository/native/catalogue/store.ts';

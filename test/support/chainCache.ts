@@ -1,5 +1,5 @@
-import type { Chain } from '../../src/core/chain.ts';
 import type { LogId } from '../../src/core/ids.ts';
+import type { Chain } from '../../src/core/native/chain.ts';
 import type { ChainCache } from '../../src/log/metaStore.ts';
 
 /** An in-memory version of the chain cache that a machine keeps on disk. */

@@ -1,6 +1,6 @@
-import { type Chain, extendChain, lastSegment, type Segment } from '../../src/core/chain.ts';
-import { FIRST_GENERATION } from '../../src/core/generation.ts';
 import { clusterId, incarnation, logId, logletId, serverId, storeId } from '../../src/core/ids.ts';
+import { type Chain, extendChain, lastSegment, type Segment } from '../../src/core/native/chain.ts';
+import { FIRST_GENERATION } from '../../src/core/native/generation.ts';
 
 export const CLUSTER = clusterId('11111111-1111-4111-8111-111111111111');
 

@@ -1,6 +1,4 @@
-import { type Entry, identityOf, lastSegment, type SnapshotPolicy } from '../../src/core/chain.ts';
 import type { Durability, SuccessorRule } from '../../src/core/durability.ts';
-import { FIRST_GENERATION } from '../../src/core/generation.ts';
 import {
   type ClusterId,
   clusterId,
@@ -11,6 +9,8 @@ import {
   type ServerId,
   serverId,
 } from '../../src/core/ids.ts';
+import { type Entry, identityOf, lastSegment, type SnapshotPolicy } from '../../src/core/native/chain.ts';
+import { FIRST_GENERATION } from '../../src/core/native/generation.ts';
 import type { LogletPolicy, LogSnapshots } from '../../src/log/client/context.ts';
 import { VirtualLog, type VirtualLogOptions } from '../../src/log/client/virtualLog.ts';
 import type { LogServer } from '../../src/log/logServer.ts';

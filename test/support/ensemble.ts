@@ -1,7 +1,7 @@
 import { ensembleRule } from '../../src/core/durability.ts';
-import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../src/core/ensemble.ts';
-import { FIRST_GENERATION } from '../../src/core/generation.ts';
 import { type ServerId, serverId } from '../../src/core/ids.ts';
+import { ENSEMBLE_LOCATION, type EnsembleMember } from '../../src/core/native/ensemble.ts';
+import { FIRST_GENERATION } from '../../src/core/native/generation.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { ZooKeeperStore } from '../../src/log/loglets/zookeeper/zooKeeperStore.ts';

@@ -1,17 +1,4 @@
 import { digestOf, sha256 } from '../../src/core/canonical.ts';
-import {
-  type Chain,
-  chainDigest,
-  extendChain,
-  lastSegment,
-  type SnapshotPolicy,
-} from '../../src/core/chain.ts';
-import {
-  type Descriptor,
-  descriptorDigest,
-  successorDescriptor,
-  toSegment,
-} from '../../src/core/descriptor.ts';
 import type { Durability, NodesetMember, SuccessorRule } from '../../src/core/durability.ts';
 import type {
   ChainEvidence,
@@ -20,7 +7,6 @@ import type {
   RepositoryEvidence,
   ServerAnswer,
 } from '../../src/core/evidence.ts';
-import { FIRST_GENERATION, type Generation } from '../../src/core/generation.ts';
 import {
   clusterId,
   incarnation,
@@ -33,13 +19,27 @@ import {
   storeId,
 } from '../../src/core/ids.ts';
 import {
+  type Chain,
+  chainDigest,
+  extendChain,
+  lastSegment,
+  type SnapshotPolicy,
+} from '../../src/core/native/chain.ts';
+import {
+  type Descriptor,
+  descriptorDigest,
+  successorDescriptor,
+  toSegment,
+} from '../../src/core/native/descriptor.ts';
+import { FIRST_GENERATION, type Generation } from '../../src/core/native/generation.ts';
+import {
   type LogletState,
   type LogTrim,
   type ServerStatus,
   toCloseRecord,
-} from '../../src/core/logletState.ts';
-import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
-import { type Reconstruction, reconstructLog } from '../../src/core/reconstruct/reconstruct.ts';
+} from '../../src/core/native/logletState.ts';
+import { type Consent, NO_CONSENT } from '../../src/core/native/reconstruct/consent.ts';
+import { type Reconstruction, reconstructLog } from '../../src/core/native/reconstruct/reconstruct.ts';
 
 /**
  * A model of the true state of a cluster with one log, and of the evidence that a recovery would see. A test

@@ -1,6 +1,6 @@
-import type { Entry } from '../../src/core/chain.ts';
 import { crc32c, toJson } from '../../src/core/codec/common.ts';
 import { logId, recoveryId, serverId } from '../../src/core/ids.ts';
+import type { Entry } from '../../src/core/native/chain.ts';
 import { listRetained, retainObjects } from '../../src/engines/common/signers.ts';
 import { segmentKey } from '../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';

@@ -1,4 +1,4 @@
-import { lastSegment } from '../../src/core/chain.ts';
+import { lastSegment } from '../../src/core/native/chain.ts';
 import { backupData } from '../../src/engines/native/backup/backupData.ts';
 import type { SuccessorRequest } from '../../src/log/client/reconfigure/provision.ts';
 import { LogArchive } from '../../src/repository/native/data/logArchive.ts';

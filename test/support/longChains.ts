@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
-import { type Chain, extendChain, lastSegment, type Segment } from '../../src/core/chain.ts';
 import type { NodesetMember } from '../../src/core/durability.ts';
 import { incarnation, logletId, serverId, storeId } from '../../src/core/ids.ts';
+import { type Chain, extendChain, lastSegment, type Segment } from '../../src/core/native/chain.ts';
 import { aChain } from './chains.ts';
 
 /**

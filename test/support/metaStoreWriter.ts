@@ -1,5 +1,5 @@
-import { type Chain, identityOf } from '../../src/core/chain.ts';
 import { logId } from '../../src/core/ids.ts';
+import { type Chain, identityOf } from '../../src/core/native/chain.ts';
 import { openFileMetaStore } from '../../src/log/metastore/file.ts';
 import { aChain, extended } from './chains.ts';
 

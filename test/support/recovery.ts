@@ -2,7 +2,7 @@ import { applyRebuild } from '../../src/commands/rebuild-metastore/native/apply.
 import { planRebuild } from '../../src/commands/rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../../src/commands/rebuild-metastore/native/schema.ts';
 import { recoveryId } from '../../src/core/ids.ts';
-import { type Consent, NO_CONSENT } from '../../src/core/reconstruct/consent.ts';
+import { type Consent, NO_CONSENT } from '../../src/core/native/reconstruct/consent.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe/observe.ts';
 import type { MetaStore } from '../../src/log/metaStore.ts';

@@ -1,9 +1,9 @@
 import { canonicalJson } from '../../core/canonical.ts';
 import { refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
-import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
-import { listKnownLogs } from '../../core/missingLogs.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
+import { listKnownLogs } from '../../core/native/missingLogs.ts';
 import { plural } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe/observe.ts';

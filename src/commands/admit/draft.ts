@@ -1,9 +1,14 @@
 import { z } from 'zod';
 import { type Frozen, generationSchema, serverIdSchema, storeIdSchema } from '../../core/codec/common.ts';
 import type { Observation, ServerAnswer } from '../../core/evidence.ts';
-import { compareGenerations, describeGeneration, FIRST_GENERATION } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
-import { type GenerationsSeen, generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
+import { compareGenerations, describeGeneration, FIRST_GENERATION } from '../../core/native/generation.ts';
+import {
+  type GenerationsSeen,
+  generationsSeen,
+  storesNamed,
+  storesRetired,
+} from '../../core/native/membership.ts';
 import { listed, names } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 

@@ -1,5 +1,5 @@
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { describeGeneration } from '../../core/generation.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
 import { listed, listOf } from '../../core/text.ts';
 import { refuseByDecision } from '../../plans/flow.ts';
 import { planner } from '../../plans/steps.ts';

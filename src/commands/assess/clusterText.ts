@@ -2,7 +2,7 @@ import { grouped } from '../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
 import { ACCESS_CODES } from '../../core/findings/finding.ts';
 import { isBackupUnknown, listSilentMembers, nameServerState } from '../../core/findings/stateNames.ts';
-import { isEnsemble } from '../../core/logletKinds.ts';
+import { isEnsemble } from '../../core/native/logletKinds.ts';
 import { describeRates } from '../../core/restate/restore/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
 import {

@@ -3,7 +3,7 @@ import { pictureText } from '../../cli/picture/text.ts';
 import type { AssessedLog, Assessment } from '../../core/findings/assessment.ts';
 import { NOT_EXAMINED } from '../../core/findings/margin.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
-import { isHosted, LOGLET_TRAITS } from '../../core/logletKinds.ts';
+import { isHosted, LOGLET_TRAITS } from '../../core/native/logletKinds.ts';
 import { folded, inflect, intervals, listOf, names, plural } from '../../core/text.ts';
 import { elideSegments } from '../../plans/text.ts';
 

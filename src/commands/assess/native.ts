@@ -1,6 +1,4 @@
-import { lastSegment } from '../../core/chain.ts';
 import { commandOn, type NextCommand } from '../../core/commandLine.ts';
-import { allowsEnsemble, canContinue } from '../../core/ensemble.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { commandFor, playbookFor, verbFor } from '../../core/findings/causes.ts';
 import { isDivergence } from '../../core/findings/divergence.ts';
@@ -10,9 +8,11 @@ import { listUnheardIfLost } from '../../core/findings/native/checks/clusterLost
 import { damagedDescriptors } from '../../core/findings/native/checks/servers.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { isUsable, runChecks } from '../../core/findings/native/findings.ts';
-import { compareGenerations } from '../../core/generation.ts';
 import { recoveryId, type ServerId } from '../../core/ids.ts';
-import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
+import { lastSegment } from '../../core/native/chain.ts';
+import { allowsEnsemble, canContinue } from '../../core/native/ensemble.ts';
+import { compareGenerations } from '../../core/native/generation.ts';
+import { NO_CONSENT } from '../../core/native/reconstruct/consent.ts';
 import { byName } from '../../core/text.ts';
 import { assessNative } from '../../engines/assess/native.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';

@@ -1,4 +1,4 @@
-import { describeGeneration } from '../../core/generation.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
 import { versionsText } from '../../core/restate/text.ts';
 import { durationText, momentText, plural } from '../../core/text.ts';
 import type { FollowEvent } from '../../engines/common/follow/status.ts';

@@ -1,7 +1,7 @@
 import type { Cli, Command } from '../../cli/app.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { describeGeneration } from '../../core/generation.ts';
 import { logId } from '../../core/ids.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
 import { versionsText } from '../../core/restate/text.ts';
 import { momentText } from '../../core/text.ts';
 import { readStoredRetention } from '../../engines/clusters/retention.ts';

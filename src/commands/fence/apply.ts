@@ -1,6 +1,6 @@
 import { DrError } from '../../core/errors.ts';
-import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import { agreed, askAll, describeReplies } from '../../log/askAll.ts';

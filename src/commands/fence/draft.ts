@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import type { Span } from '../../core/archive.ts';
-import { type Chain, findSegment, lastSegment } from '../../core/chain.ts';
 import {
   type Frozen,
   generationSchema,
@@ -11,14 +10,15 @@ import {
 } from '../../core/codec/common.ts';
 import { grouped, largest, smallest } from '../../core/compare.ts';
 import type { Observation, ObservedServer } from '../../core/evidence.ts';
+import { type Chain, findSegment, lastSegment } from '../../core/native/chain.ts';
 import {
   compareGenerations,
   describeGeneration,
   FIRST_GENERATION,
   type Generation,
-} from '../../core/generation.ts';
-import type { LogletState } from '../../core/logletState.ts';
-import { generationsSeen, storesNamed, storesRetired } from '../../core/membership.ts';
+} from '../../core/native/generation.ts';
+import type { LogletState } from '../../core/native/logletState.ts';
+import { generationsSeen, storesNamed, storesRetired } from '../../core/native/membership.ts';
 import { listOf } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 

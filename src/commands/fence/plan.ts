@@ -1,6 +1,6 @@
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { describeGeneration } from '../../core/generation.ts';
-import { exportCommand } from '../../core/reconstruct/holdings.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
+import { exportCommand } from '../../core/native/reconstruct/holdings.ts';
 import { interval, listOf, names } from '../../core/text.ts';
 import { refuseByDecision } from '../../plans/flow.ts';
 import { planner } from '../../plans/steps.ts';

@@ -1,7 +1,7 @@
 import { canonicalJson } from '../../core/canonical.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import type { ChainEvidence } from '../../core/evidence.ts';
-import type { LogResult } from '../../core/reconstruct/rebuild.ts';
+import type { LogResult } from '../../core/native/reconstruct/rebuild.ts';
 import type { MetaStoreAdmin } from '../../engines/metastore/admin.ts';
 import {
   copyStep,

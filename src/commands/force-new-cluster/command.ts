@@ -5,7 +5,7 @@ import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
-import { logsIn } from '../../core/reconstruct/reconstruct.ts';
+import { logsIn } from '../../core/native/reconstruct/reconstruct.ts';
 import { inflect, listOf, plural } from '../../core/text.ts';
 import { requireMembers } from '../../engines/clusters/members.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';

@@ -1,4 +1,3 @@
-import { type Chain, identityOf } from '../../core/chain.ts';
 import {
   type Consents,
   encodeConsent,
@@ -10,10 +9,11 @@ import {
 import { REFILL_EFFECT } from '../../core/findings/native/checks/startedEmpty.ts';
 import type { RecoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
+import { type Chain, identityOf } from '../../core/native/chain.ts';
+import type { Consent } from '../../core/native/reconstruct/consent.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { assessPlacement } from '../../core/placement/members.ts';
 import { type Tolerance, toleratedQuorumLoss } from '../../core/placement/tolerance.ts';
-import type { Consent } from '../../core/reconstruct/consent.ts';
 import { listOf } from '../../core/text.ts';
 import { placedMember } from '../../engines/metastore/newCluster/converge.ts';
 import {

@@ -1,12 +1,12 @@
-import type { Chain } from '../../core/chain.ts';
 import type { ChainEvidence, Observation } from '../../core/evidence.ts';
+import { recoveryId } from '../../core/ids.ts';
+import type { Chain } from '../../core/native/chain.ts';
 import {
   compareGenerations,
   compareMoments,
   type Generation,
   greatestGeneration,
-} from '../../core/generation.ts';
-import { recoveryId } from '../../core/ids.ts';
+} from '../../core/native/generation.ts';
 import type { MetaStoreAdmin, SurvivorContents } from '../../engines/metastore/admin.ts';
 import type { ServingCluster } from '../../engines/metastore/newCluster/clusters.ts';
 import {

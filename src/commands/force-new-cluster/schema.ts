@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { type Frozen, logIdSchema, versionSchema } from '../../core/codec/common.ts';
 import { chainIdentitySchema, chainSchema } from '../../core/codec/shapes.ts';
+import { logResultSchema } from '../../core/native/reconstruct/rebuild.ts';
 import { memberPlacementSchema } from '../../core/placement/members.ts';
-import { logResultSchema } from '../../core/reconstruct/rebuild.ts';
 import { startedMemberSchema } from '../../engines/metastore/admin.ts';
 import {
   placementShape,

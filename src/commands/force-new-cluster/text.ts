@@ -1,9 +1,9 @@
 import type { z } from 'zod';
 import type { Frozen } from '../../core/codec/common.ts';
-import { describeGeneration } from '../../core/generation.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
+import type { LogResult } from '../../core/native/reconstruct/rebuild.ts';
 import { fatalText } from '../../core/placement/text.ts';
-import type { LogResult } from '../../core/reconstruct/rebuild.ts';
 import { inflect, listOf, logsText, names, plural } from '../../core/text.ts';
 import type { StartedMember } from '../../engines/metastore/admin.ts';
 import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';

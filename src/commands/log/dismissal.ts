@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import type { Chain } from '../../core/chain.ts';
 import {
   digestSchema,
   type Frozen,
@@ -11,12 +10,13 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { ignorePortError, NOTHING_CHANGED } from '../../core/errors.ts';
 import { findEntriesBeyondEnds } from '../../core/findings/native/checks/rollback.ts';
 import type { LogId, LogletId } from '../../core/ids.ts';
-import { backedUpOf } from '../../core/reconstruct/beyondEnd.ts';
-import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
-import { exportCommand, holdingSchema, lostBeside } from '../../core/reconstruct/holdings.ts';
-import { findTrimmedOverruns } from '../../core/reconstruct/overrun.ts';
-import { reconstructLog } from '../../core/reconstruct/reconstruct.ts';
-import { holdingText } from '../../core/reconstruct/text.ts';
+import type { Chain } from '../../core/native/chain.ts';
+import { backedUpOf } from '../../core/native/reconstruct/beyondEnd.ts';
+import { NO_CONSENT } from '../../core/native/reconstruct/consent.ts';
+import { exportCommand, holdingSchema, lostBeside } from '../../core/native/reconstruct/holdings.ts';
+import { findTrimmedOverruns } from '../../core/native/reconstruct/overrun.ts';
+import { reconstructLog } from '../../core/native/reconstruct/reconstruct.ts';
+import { holdingText } from '../../core/native/reconstruct/text.ts';
 import { listOf } from '../../core/text.ts';
 import { backupData } from '../../engines/native/backup/backupData.ts';
 import { type Cluster, requireArchive, requireRegister } from '../../engines/native/cluster.ts';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
-import { holdingSchema } from '../../core/reconstruct/holdings.ts';
+import { holdingSchema } from '../../core/native/reconstruct/holdings.ts';
 import { plannedResult } from '../../plans/plan.ts';
 import { dismissPlanSchema } from './dismissal.ts';
 

@@ -1,7 +1,7 @@
-import { lastSegment } from '../../core/chain.ts';
 import { describeDurability } from '../../core/durability.ts';
 import { refusal } from '../../core/errors.ts';
 import type { LogletId } from '../../core/ids.ts';
+import { lastSegment } from '../../core/native/chain.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import { rulesFor } from '../../engines/native/reconfigure/observe.ts';
 import { placementText, toPlacement } from '../../engines/native/reconfigure/placement.ts';

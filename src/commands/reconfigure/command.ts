@@ -1,13 +1,13 @@
 import type { Command } from '../../cli/app.ts';
 import { type Options, replicationIn } from '../../cli/options.ts';
 import type { Config } from '../../config/config.ts';
-import type { Segment } from '../../core/chain.ts';
 import { logletKindSchema } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { describeDurability, parseDurability } from '../../core/durability.ts';
 import { usageError } from '../../core/errors.ts';
 import { LIMITS } from '../../core/limits.ts';
-import { isHosted } from '../../core/logletKinds.ts';
+import type { Segment } from '../../core/native/chain.ts';
+import { isHosted } from '../../core/native/logletKinds.ts';
 import { describeLosses } from '../../core/placement/losses.ts';
 import { intolerableNodeset } from '../../core/placement/policy.ts';
 import { observeReconfigure, type RequestedChange } from '../../engines/native/reconfigure/observe.ts';

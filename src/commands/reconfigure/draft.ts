@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import { type Chain, lastSegment } from '../../core/chain.ts';
 import {
   durabilitySchema,
   type Frozen,
@@ -12,9 +11,10 @@ import {
 } from '../../core/codec/common.ts';
 import { sameDurability } from '../../core/durability.ts';
 import type { ClusterId } from '../../core/ids.ts';
-import { isHosted } from '../../core/logletKinds.ts';
+import { type Chain, lastSegment } from '../../core/native/chain.ts';
+import { isHosted } from '../../core/native/logletKinds.ts';
+import { replicaGroups } from '../../core/native/stripes.ts';
 import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
-import { replicaGroups } from '../../core/stripes.ts';
 import { anyOfText, listOf } from '../../core/text.ts';
 import type { ReconfigureState } from '../../engines/native/reconfigure/observe.ts';
 import { type Placement, placementSchema, toPlacement } from '../../engines/native/reconfigure/placement.ts';

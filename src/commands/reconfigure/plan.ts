@@ -1,6 +1,6 @@
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal } from '../../core/errors.ts';
-import { settleText } from '../../core/reconstruct/text.ts';
+import { settleText } from '../../core/native/reconstruct/text.ts';
 import { byName, listOf, names, plural } from '../../core/text.ts';
 import { placementText } from '../../engines/native/reconfigure/placement.ts';
 import { refuseByDecision } from '../../plans/flow.ts';

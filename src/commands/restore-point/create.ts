@@ -2,7 +2,7 @@ import type { Cli } from '../../cli/app.ts';
 import { clusterIdIn } from '../../config/config.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
-import { refuseIfRestoring } from '../../core/restoreStatus.ts';
+import { refuseIfRestoring } from '../../core/native/restoreStatus.ts';
 import { plural } from '../../core/text.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';

@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import type { Output } from '../../cli/app.ts';
 import { pointIdSchema, positionSchema, spanSchema } from '../../core/codec/common.ts';
-import { incompleteMomentSchema } from '../../core/incompleteMoment.ts';
-import { describeLogGaps } from '../../core/restorePoint.ts';
+import { incompleteMomentSchema } from '../../core/native/incompleteMoment.ts';
+import { describeLogGaps } from '../../core/native/restorePoint.ts';
 import { durationText, inflect, listOf, momentText, plural, truncateLines } from '../../core/text.ts';
 import { pointTitle } from '../../plans/text.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';

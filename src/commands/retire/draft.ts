@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { type Span, union, without } from '../../core/archive.ts';
-import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
 import {
   type Frozen,
   generationSchema,
@@ -12,13 +11,13 @@ import {
 } from '../../core/codec/common.ts';
 import { type AcceptedLoss, planConsents } from '../../core/consent.ts';
 import { describeRule } from '../../core/durability.ts';
-import { canContinue, logServerRules } from '../../core/ensemble.ts';
 import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../core/evidence.ts';
-import { compareGenerations, describeGeneration } from '../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
-import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/membership.ts';
-import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
-import { uncovered } from '../../core/reconstruct/segments.ts';
+import { type Chain, lastSegment, type Segment } from '../../core/native/chain.ts';
+import { canContinue, logServerRules } from '../../core/native/ensemble.ts';
+import { compareGenerations, describeGeneration } from '../../core/native/generation.ts';
+import { type GenerationsSeen, generationsSeen, storesNamed } from '../../core/native/membership.ts';
+import { uncovered } from '../../core/native/reconstruct/segments.ts';
 import {
   copiesOf,
   membersOf,
@@ -26,7 +25,8 @@ import {
   type Stripe,
   separateStripes,
   storedStripes,
-} from '../../core/stripes.ts';
+} from '../../core/native/stripes.ts';
+import { isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../core/quorum.ts';
 import { anyOfText, listOf, logsText, ranges } from '../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../plans/plan.ts';
 

@@ -1,5 +1,4 @@
 import { type Options, parseLogId } from '../../cli/options.ts';
-import { lastSegment, type Segment } from '../../core/chain.ts';
 import { commandOn, consentFlags } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isFailure, refusal, usageError } from '../../core/errors.ts';
@@ -8,7 +7,8 @@ import { type Finding, isAccessCode, severityOf } from '../../core/findings/find
 import { NOT_EXAMINED } from '../../core/findings/margin.ts';
 import type { LogState } from '../../core/findings/native/clusterState.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
+import { lastSegment, type Segment } from '../../core/native/chain.ts';
+import type { ServerStatus } from '../../core/native/logletState.ts';
 import { plural } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';

@@ -1,8 +1,8 @@
 import { z } from 'zod';
 import { digestOf } from '../canonical.ts';
-import { type Chain, chainDigest, chainProblems, type Segment } from '../chain.ts';
 import type { LogId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
+import { type Chain, chainDigest, chainProblems, type Segment } from '../native/chain.ts';
 import { toJsonWithChain } from './chainJson.ts';
 import {
   clusterIdSchema,

@@ -1,5 +1,5 @@
-import type { Chain } from '../chain.ts';
 import { quoted } from '../jsonPieces.ts';
+import type { Chain } from '../native/chain.ts';
 import { toJson } from './common.ts';
 
 /** The texts of a longer chain would take too much memory. */

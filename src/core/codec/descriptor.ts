@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { sha256 } from '../canonical.ts';
-import { type Descriptor, descriptorDigest, knowDescriptorDigest } from '../descriptor.ts';
 import { UnknownVersion } from '../errors.ts';
 import type { LogletId } from '../ids.ts';
 import { LIMITS } from '../limits.ts';
-import type { CloseRecord, LogletState } from '../logletState.ts';
+import { type Descriptor, descriptorDigest, knowDescriptorDigest } from '../native/descriptor.ts';
+import type { CloseRecord, LogletState } from '../native/logletState.ts';
 import { decodeJson, SHARED_PLACEMENT, tryDecodeJson } from './chain.ts';
 import {
   generationSchema,

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { sha256 } from '../canonical.ts';
-import type { Entry } from '../chain.ts';
 import type { LogletId } from '../ids.ts';
+import type { Entry } from '../native/chain.ts';
 import { decodeJson } from './chain.ts';
 import { toJson } from './common.ts';
 

@@ -1,8 +1,8 @@
 import { constants, deflateSync, inflateSync } from 'node:zlib';
 import { cachedJson, canonicalJson } from '../canonical.ts';
-import type { Segment } from '../chain.ts';
 import type { NodesetMember } from '../durability.ts';
 import { LIMITS } from '../limits.ts';
+import type { Segment } from '../native/chain.ts';
 import { toJson, UNTIL_FIRST_PROBLEM } from './common.ts';
 import { mostSegmentBytes } from './plainSize.ts';
 import { compiled, isEqual } from './remembered.ts';

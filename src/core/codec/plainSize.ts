@@ -1,5 +1,5 @@
-import type { Chain, Segment } from '../chain.ts';
 import { sumBy } from '../compare.ts';
+import type { Chain, Segment } from '../native/chain.ts';
 import { toJson } from './common.ts';
 
 /** The smallest and largest JSON size of a segment's keys, ids and positions, which every segment has. */

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { metaStoreHealthSchema } from '../codec/chain.ts';
 import { type Frozen, generationSchema, logIdSchema, positionSchema } from '../codec/common.ts';
 import type { NextCommand } from '../commandLine.ts';
-import { incompleteMomentSchema } from '../incompleteMoment.ts';
+import { incompleteMomentSchema } from '../native/incompleteMoment.ts';
 import { archiveReportSchema } from '../restate/restore/archiveReport.ts';
 import { RESTORE_PARTS, restoreMeasurementSchema } from '../restate/restore/restoreTime.ts';
 import { NODES } from '../restate/values.ts';

@@ -1,6 +1,6 @@
 import { zoneOf } from '../durability.ts';
-import { ENSEMBLE_LOCATION } from '../ensemble.ts';
 import type { ServerId } from '../ids.ts';
+import { ENSEMBLE_LOCATION } from '../native/ensemble.ts';
 import { isSealQuorum, lossesUntilUnsealable, type QuorumSystem, type Voter } from '../quorum.ts';
 
 /** The value of a log's `taking` if nothing shows whether it takes appends. */

@@ -1,7 +1,7 @@
-import { type Chain, lastSegment } from '../chain.ts';
 import { describeDurability } from '../durability.ts';
 import type { ServerId } from '../ids.ts';
-import { isHosted } from '../logletKinds.ts';
+import { type Chain, lastSegment } from '../native/chain.ts';
+import { isHosted } from '../native/logletKinds.ts';
 import { byName, inflect, listOf, logsText } from '../text.ts';
 import { isLost, type Loss, minimalFatalLosses } from './losses.ts';
 import {

@@ -7,7 +7,7 @@ import {
   zoneOf,
 } from '../durability.ts';
 import type { ServerId } from '../ids.ts';
-import { mayHaveHosted } from '../pastLocations.ts';
+import { mayHaveHosted } from '../native/pastLocations.ts';
 import {
   containsCommitQuorum,
   isSealQuorum,

@@ -1,5 +1,4 @@
 import { coverageOf } from '../../core/archive.ts';
-import { findSegment } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
@@ -22,7 +21,8 @@ import { withRestoreStatus } from '../../core/findings/native/checks/unfinishedR
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport } from '../../core/findings/native/report.ts';
 import type { LogId } from '../../core/ids.ts';
-import { judgeRestore } from '../../core/restoreStatus.ts';
+import { findSegment } from '../../core/native/chain.ts';
+import { judgeRestore } from '../../core/native/restoreStatus.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';

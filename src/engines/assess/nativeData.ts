@@ -1,11 +1,11 @@
 import type { Span } from '../../core/archive.ts';
 import { without } from '../../core/archive.ts';
-import type { Chain } from '../../core/chain.ts';
 import { grouped, largest } from '../../core/compare.ts';
 import type { ArchiveState } from '../../core/findings/native/archive.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { DataStanding } from '../../core/findings/native/report.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
+import type { Chain } from '../../core/native/chain.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { DataIndex } from '../../repository/native/resolve/dataIndex.ts';
 import type { Cluster } from '../native/cluster.ts';

@@ -11,8 +11,8 @@ import {
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
-import { isReplacing } from '../../core/lineage/lineage.ts';
-import type { RestoreState } from '../../core/restoreState.ts';
+import { isReplacing } from '../../core/native/lineage/lineage.ts';
+import type { RestoreState } from '../../core/native/restoreState.ts';
 import { logsText, momentText } from '../../core/text.ts';
 import type { Origin } from '../../repository/native/lineage/origins.ts';
 import { findReplacement, readOrigins } from '../../repository/native/lineage/restores.ts';

@@ -1,6 +1,6 @@
 import { z } from 'zod';
-import { chainChangeSchema } from '../../core/chainDiff.ts';
 import { generationSchema, positionSchema } from '../../core/codec/common.ts';
+import { chainChangeSchema } from '../../core/native/chainDiff.ts';
 import { archiveReportSchema } from '../../core/restate/restore/archiveReport.ts';
 import { retentionPolicySchema } from '../../repository/retentionPolicy.ts';
 import { branchReportSchema, registersBackupSchema } from './restateReports.ts';

@@ -2,7 +2,7 @@ import { causeOf } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { findSplit } from '../../core/findings/metaStore.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { Room } from '../../core/logletState.ts';
+import type { Room } from '../../core/native/logletState.ts';
 import { inflect } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
 import type { MetaStoreHealth } from '../../log/metaStore.ts';

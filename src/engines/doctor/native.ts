@@ -1,9 +1,9 @@
-import { describeDegraded } from '../../core/ensemble.ts';
 import { asFailure, attempt, isFailure, isPortError, RepositoryFull, reasonOf } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { isAccessCode } from '../../core/findings/finding.ts';
-import { describeGeneration } from '../../core/generation.ts';
 import type { ServerId } from '../../core/ids.ts';
+import { describeDegraded } from '../../core/native/ensemble.ts';
+import { describeGeneration } from '../../core/native/generation.ts';
 import { logsText, plural } from '../../core/text.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import type { ClockReading } from '../../system/ports.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { MemberConfig } from '../../config/members.ts';
-import type { Chain } from '../../core/chain.ts';
 import type { Frozen } from '../../core/codec/common.ts';
+import type { Chain } from '../../core/native/chain.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';

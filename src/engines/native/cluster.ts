@@ -1,10 +1,10 @@
-import type { Chain } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { Location } from '../../core/durability.ts';
-import type { EnsembleMember } from '../../core/ensemble.ts';
 import { attempt, DrError, isPortError, NoChange, refusal } from '../../core/errors.ts';
 import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
-import { refuseIfRestoring } from '../../core/restoreStatus.ts';
+import type { Chain } from '../../core/native/chain.ts';
+import type { EnsembleMember } from '../../core/native/ensemble.ts';
+import { refuseIfRestoring } from '../../core/native/restoreStatus.ts';
 import { askAll } from '../../log/askAll.ts';
 import { ChainView, metaStoreFailed } from '../../log/client/chainView.ts';
 import { DEFAULT_PATIENCE, type LogContext, type LogletPolicy } from '../../log/client/context.ts';

@@ -1,5 +1,5 @@
-import type { Entry } from '../../core/chain.ts';
 import { sumBy } from '../../core/compare.ts';
+import type { Entry } from '../../core/native/chain.ts';
 import { MIB } from '../../core/quantities.ts';
 import { Semaphore, TaskPool } from '../../system/concurrency.ts';
 

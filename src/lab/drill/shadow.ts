@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { planRebuild } from '../../commands/rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../../commands/rebuild-metastore/native/schema.ts';
-import type { Chain, Segment } from '../../core/chain.ts';
 import { type Frozen, logIdSchema, serverIdSchema } from '../../core/codec/common.ts';
 import { type LogId, recoveryId } from '../../core/ids.ts';
-import { NO_CONSENT } from '../../core/reconstruct/consent.ts';
+import type { Chain, Segment } from '../../core/native/chain.ts';
+import { NO_CONSENT } from '../../core/native/reconstruct/consent.ts';
 import { folded, names, plural } from '../../core/text.ts';
 import { type Cluster, readRegisters } from '../../engines/native/cluster.ts';
 import { observe } from '../../engines/native/observe/observe.ts';

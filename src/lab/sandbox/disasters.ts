@@ -1,11 +1,11 @@
 import { cp, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
-import { type Entry, lastSegment } from '../../core/chain.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
-import type { LogletState } from '../../core/logletState.ts';
+import { type Entry, lastSegment } from '../../core/native/chain.ts';
+import type { LogletState } from '../../core/native/logletState.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';

@@ -1,8 +1,8 @@
-import { type Chain, lastSegment, type Segment } from '../../core/chain.ts';
-import { EnsembleSplit } from '../../core/ensemble.ts';
 import { DrError, ignoreDrError, isPortError } from '../../core/errors.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
-import { separateStripes } from '../../core/stripes.ts';
+import { type Chain, lastSegment, type Segment } from '../../core/native/chain.ts';
+import { EnsembleSplit } from '../../core/native/ensemble.ts';
+import { separateStripes } from '../../core/native/stripes.ts';
 import { inflect, plural } from '../../core/text.ts';
 import { openLoglet } from '../loglets/kinds.ts';
 import type { Refusal } from '../logServer.ts';

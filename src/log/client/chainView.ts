@@ -1,5 +1,3 @@
-import { type Chain, chainDigest, chainProblems, extendChain, lastSegment } from '../../core/chain.ts';
-import { descriptorDigest, toSegment } from '../../core/descriptor.ts';
 import type { ErrorCode } from '../../core/errorCatalogue.ts';
 import {
   attempt,
@@ -10,9 +8,11 @@ import {
   type PortError,
   refusal,
 } from '../../core/errors.ts';
-import { compareGenerations, compareMoments, describeGeneration } from '../../core/generation.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { CloseRecord, LogletState } from '../../core/logletState.ts';
+import { type Chain, chainDigest, chainProblems, extendChain, lastSegment } from '../../core/native/chain.ts';
+import { descriptorDigest, toSegment } from '../../core/native/descriptor.ts';
+import { compareGenerations, compareMoments, describeGeneration } from '../../core/native/generation.ts';
+import type { CloseRecord, LogletState } from '../../core/native/logletState.ts';
 import type { Reporter } from '../../system/ports.ts';
 import { askStatus, valuesIn } from '../askAll.ts';
 import { storesOf } from '../loglets/kinds.ts';

@@ -1,10 +1,10 @@
-import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/chain.ts';
 import { DrError, ignoreDrError, ignorePortError, isPortError, refusal } from '../../core/errors.ts';
-import { compareGenerations } from '../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
-import type { LogTrim } from '../../core/logletState.ts';
-import { judgeStores } from '../../core/siblingCheck.ts';
-import { inferTailWithoutSeal, tailAnswers } from '../../core/tail.ts';
+import { type Chain, lastSegment, type Segment, segmentAt } from '../../core/native/chain.ts';
+import { compareGenerations } from '../../core/native/generation.ts';
+import type { LogTrim } from '../../core/native/logletState.ts';
+import { judgeStores } from '../../core/native/siblingCheck.ts';
+import { inferTailWithoutSeal, tailAnswers } from '../../core/native/tail.ts';
 import { inflect } from '../../core/text.ts';
 import { describeReplies } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';

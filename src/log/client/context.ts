@@ -1,6 +1,6 @@
-import type { Chain, SnapshotPolicy } from '../../core/chain.ts';
 import type { Durability, SuccessorRule } from '../../core/durability.ts';
 import type { LogId, LogletId, ServerId } from '../../core/ids.ts';
+import type { Chain, SnapshotPolicy } from '../../core/native/chain.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { EnsureOptions } from '../../repository/native/snapshots/write.ts';
 import type { NoAccess } from '../../repository/optionalAccess.ts';

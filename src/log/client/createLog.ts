@@ -1,9 +1,6 @@
 import type { Span } from '../../core/archive.ts';
 import { sha256 } from '../../core/canonical.ts';
-import type { Chain, SnapshotPolicy } from '../../core/chain.ts';
-import { type Descriptor, toSegment } from '../../core/descriptor.ts';
 import { DrError, ignoreDrError, isPortError, NOTHING_CHANGED, refusal } from '../../core/errors.ts';
-import { FIRST_GENERATION, type Generation } from '../../core/generation.ts';
 import {
   type ClusterId,
   type LogId,
@@ -13,10 +10,13 @@ import {
   type ServerId,
   type StoreId,
 } from '../../core/ids.ts';
-import type { LogletState, ServerStatus } from '../../core/logletState.ts';
+import type { Chain, SnapshotPolicy } from '../../core/native/chain.ts';
+import { type Descriptor, toSegment } from '../../core/native/descriptor.ts';
+import { FIRST_GENERATION, type Generation } from '../../core/native/generation.ts';
+import type { LogletState, ServerStatus } from '../../core/native/logletState.ts';
+import { isRestoredAs } from '../../core/native/restorePoint.ts';
+import { refuseIfRestoring } from '../../core/native/restoreStatus.ts';
 import { isSealQuorum, quorumSystem } from '../../core/quorum.ts';
-import { isRestoredAs } from '../../core/restorePoint.ts';
-import { refuseIfRestoring } from '../../core/restoreStatus.ts';
 import { NoAccess } from '../../repository/optionalAccess.ts';
 import { agreed, describeReplies } from '../askAll.ts';
 import { openLoglet } from '../loglets/kinds.ts';

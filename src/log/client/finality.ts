@@ -1,9 +1,9 @@
-import { type Chain, endOfSegment, type Segment } from '../../core/chain.ts';
 import { largest } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
-import type { CloseRecord } from '../../core/logletState.ts';
+import { type Chain, endOfSegment, type Segment } from '../../core/native/chain.ts';
+import type { CloseRecord } from '../../core/native/logletState.ts';
+import { committedLowerBound, tailAnswers } from '../../core/native/tail.ts';
 import { containsCommitQuorum, quorumSystem } from '../../core/quorum.ts';
-import { committedLowerBound, tailAnswers } from '../../core/tail.ts';
 import { storesOf } from '../loglets/kinds.ts';
 import type { Copy, Responses } from '../loglets/stores.ts';
 import type { LogContext } from './context.ts';

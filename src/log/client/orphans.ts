@@ -1,10 +1,10 @@
-import type { Chain } from '../../core/chain.ts';
 import { grouped } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
 import { DrError } from '../../core/errors.ts';
-import { sameGeneration } from '../../core/generation.ts';
 import type { LogletId, ServerId } from '../../core/ids.ts';
-import { isDisposable } from '../../core/siblingCheck.ts';
+import type { Chain } from '../../core/native/chain.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import { sameGeneration } from '../../core/native/generation.ts';
+import { isDisposable } from '../../core/native/siblingCheck.ts';
 import { askAll, describeReplies } from '../askAll.ts';
 import { stopIfFenced } from '../loglets/stores.ts';
 import type { LogServer } from '../logServer.ts';

@@ -1,6 +1,10 @@
 import type { Span } from '../../core/archive.ts';
 import { within } from '../../core/archive.ts';
 import { canonicalJson } from '../../core/canonical.ts';
+import { largest, least, omitUndefined } from '../../core/compare.ts';
+import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
+import { DrError, refusal } from '../../core/errors.ts';
+import { MAX_POSITION, type Position } from '../../core/ids.ts';
 import {
   type Chain,
   type Entry,
@@ -8,13 +12,9 @@ import {
   findSegment,
   type Segment,
   segmentAt,
-} from '../../core/chain.ts';
-import { largest, least, omitUndefined } from '../../core/compare.ts';
-import { ERROR_CATALOGUE } from '../../core/errorCatalogue.ts';
-import { DrError, refusal } from '../../core/errors.ts';
-import { compareMoments } from '../../core/generation.ts';
-import { MAX_POSITION, type Position } from '../../core/ids.ts';
-import { describeRestoreAs } from '../../core/restorePoint.ts';
+} from '../../core/native/chain.ts';
+import { compareMoments } from '../../core/native/generation.ts';
+import { describeRestoreAs } from '../../core/native/restorePoint.ts';
 import { describeReplies, type Reply } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import type { LogletRead } from '../loglets/readCopy.ts';

@@ -1,5 +1,5 @@
 import type { LogId, ServerId } from '../../core/ids.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
+import type { ServerStatus } from '../../core/native/logletState.ts';
 import { askAll, type Reply } from '../askAll.ts';
 import type { LogServer } from '../logServer.ts';
 

@@ -1,6 +1,6 @@
-import { type Chain, lastSegment, segmentAt, trimChain } from '../../core/chain.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
+import { type Chain, lastSegment, segmentAt, trimChain } from '../../core/native/chain.ts';
 import { agreed, askAll, describeReplies } from '../askAll.ts';
 import { openLoglet, storesOf } from '../loglets/kinds.ts';
 import { stopIfFenced } from '../loglets/stores.ts';

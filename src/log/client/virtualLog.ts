@@ -1,6 +1,6 @@
-import type { Chain, Entry } from '../../core/chain.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
-import { refuseIfRestoring } from '../../core/restoreStatus.ts';
+import type { Chain, Entry } from '../../core/native/chain.ts';
+import { refuseIfRestoring } from '../../core/native/restoreStatus.ts';
 import { type Reporter, silentReporter } from '../../system/ports.ts';
 import type { ChainCache } from '../metaStore.ts';
 import { readRestoreStatus } from '../restoreState.ts';

@@ -1,15 +1,15 @@
 import { z } from 'zod';
 import type { Span } from '../../core/archive.ts';
-import type { Entry } from '../../core/chain.ts';
 import { crc32c, toJson } from '../../core/codec/common.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { serverStatusSchema } from '../../core/codec/shapes.ts';
 import { chunked } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
-import { type Generation, sameGeneration } from '../../core/generation.ts';
 import type { ClusterId, LogId, LogletId, Position, ServerId, StoreId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../core/logletState.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import { type Generation, sameGeneration } from '../../core/native/generation.ts';
+import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../core/native/logletState.ts';
 import type {
   Answer,
   AppendOutcome,

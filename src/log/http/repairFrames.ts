@@ -1,4 +1,4 @@
-import type { Entry } from '../../core/chain.ts';
+import type { Entry } from '../../core/native/chain.ts';
 import { compress } from '../../system/compression.ts';
 import { encodeFrame } from '../wire/frames.ts';
 

@@ -1,9 +1,9 @@
-import type { Entry } from '../../core/chain.ts';
 import { logletStateSchema } from '../../core/codec/shapes.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { Generation } from '../../core/generation.ts';
 import type { LogletId, ServerId } from '../../core/ids.ts';
-import type { LogletState } from '../../core/logletState.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { Generation } from '../../core/native/generation.ts';
+import type { LogletState } from '../../core/native/logletState.ts';
 import type { Answer, RepairOptions } from '../logServer.ts';
 import { FRAME_TYPE } from '../wire/frames.ts';
 import { logletPath } from './logletPath.ts';

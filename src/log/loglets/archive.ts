@@ -1,5 +1,4 @@
 import { type ArchiveRef, type DataObject, holds, type Span, spanAt } from '../../core/archive.ts';
-import type { Entry, Segment } from '../../core/chain.ts';
 import { smallest } from '../../core/compare.ts';
 import {
   attempt,
@@ -11,6 +10,7 @@ import {
   refusal,
 } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import type { Entry, Segment } from '../../core/native/chain.ts';
 import { listOf } from '../../core/text.ts';
 import { objectKey } from '../../repository/native/data/format.ts';
 import { type LogArchive, OBJECTS_AHEAD } from '../../repository/native/data/logArchive.ts';

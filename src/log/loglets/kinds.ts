@@ -1,5 +1,5 @@
-import type { Segment } from '../../core/chain.ts';
-import type { LogletKind } from '../../core/descriptor.ts';
+import type { Segment } from '../../core/native/chain.ts';
+import type { LogletKind } from '../../core/native/descriptor.ts';
 import { ArchiveLoglet, type ArchiveSource } from './archive.ts';
 import type { Loglet } from './loglet.ts';
 import { NativeLoglet } from './native.ts';

@@ -1,7 +1,7 @@
-import type { Segment } from '../../core/chain.ts';
-import type { Generation } from '../../core/generation.ts';
 import type { LogId, Position } from '../../core/ids.ts';
-import type { LogTrim } from '../../core/logletState.ts';
+import type { Segment } from '../../core/native/chain.ts';
+import type { Generation } from '../../core/native/generation.ts';
+import type { LogTrim } from '../../core/native/logletState.ts';
 import type { Reply } from '../askAll.ts';
 import type { Answer, AppendOutcome } from '../logServer.ts';
 import type { LogletRead, ReadRequest } from './readCopy.ts';

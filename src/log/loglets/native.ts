@@ -1,8 +1,8 @@
-import { endOfSegment, type Segment } from '../../core/chain.ts';
 import { PortError } from '../../core/errors.ts';
-import type { Generation } from '../../core/generation.ts';
 import type { LogId, Position, ServerId } from '../../core/ids.ts';
-import type { LogTrim } from '../../core/logletState.ts';
+import { endOfSegment, type Segment } from '../../core/native/chain.ts';
+import type { Generation } from '../../core/native/generation.ts';
+import type { LogTrim } from '../../core/native/logletState.ts';
 import type { Reply } from '../askAll.ts';
 import type { Answer, AppendOutcome, LogServer, Refusal } from '../logServer.ts';
 import type { Loglet } from './loglet.ts';

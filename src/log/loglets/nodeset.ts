@@ -1,6 +1,5 @@
 import { sha256 } from '../../core/canonical.ts';
 import { grouped, interleaved } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
 import {
   type Durability,
   describeRule,
@@ -13,8 +12,9 @@ import {
   zoneOf,
 } from '../../core/durability.ts';
 import type { LogId, ServerId } from '../../core/ids.ts';
-import { isEnsemble } from '../../core/logletKinds.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import { isEnsemble } from '../../core/native/logletKinds.ts';
+import type { ServerStatus } from '../../core/native/logletState.ts';
 
 /** A server that is reachable, admitted and not retired. */
 export type Candidate = Pick<

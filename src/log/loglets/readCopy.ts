@@ -1,8 +1,8 @@
-import type { Entry } from '../../core/chain.ts';
 import { crc32c } from '../../core/codec/common.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
-import { nextOwn, stripeAt } from '../../core/stripes.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import { nextOwn, stripeAt } from '../../core/native/stripes.ts';
 import { askAll, type Reply } from '../askAll.ts';
 import type { Answer, LogServer } from '../logServer.ts';
 import { hasVerifiedChecksums } from '../wire/frames.ts';

@@ -1,12 +1,12 @@
 import type { Span } from '../../core/archive.ts';
-import type { Segment } from '../../core/chain.ts';
-import { type Descriptor, descriptorDigest, knownKind } from '../../core/descriptor.ts';
 import { sameDurability } from '../../core/durability.ts';
 import { DrError, PortError } from '../../core/errors.ts';
-import { describeGeneration, type Generation } from '../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../core/ids.ts';
-import type { CloseRecord, LogletState, LogTrim } from '../../core/logletState.ts';
-import { copiesOf, membersOf, separateStripes, storedStripes } from '../../core/stripes.ts';
+import type { Segment } from '../../core/native/chain.ts';
+import { type Descriptor, descriptorDigest, knownKind } from '../../core/native/descriptor.ts';
+import { describeGeneration, type Generation } from '../../core/native/generation.ts';
+import type { CloseRecord, LogletState, LogTrim } from '../../core/native/logletState.ts';
+import { copiesOf, membersOf, separateStripes, storedStripes } from '../../core/native/stripes.ts';
 import { agreed, askAll, type Reply } from '../askAll.ts';
 import type { Answer, LogServer } from '../logServer.ts';
 import { type LogletRead, type ReadRequest, readCopy, readStripes, type Sources } from './readCopy.ts';

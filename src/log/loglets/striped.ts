@@ -1,7 +1,7 @@
-import type { Segment } from '../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../core/errors.ts';
 import type { Position, ServerId } from '../../core/ids.ts';
-import { stripeAt } from '../../core/stripes.ts';
+import type { Segment } from '../../core/native/chain.ts';
+import { stripeAt } from '../../core/native/stripes.ts';
 import { REFUSED } from '../askAll.ts';
 import type { AppendOutcome, LogServer } from '../logServer.ts';
 import { NativeLoglet, refusalOfEnded, sequencerServer } from './native.ts';

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../core/limits.ts';
-import { isEnsemble } from '../../core/logletKinds.ts';
+import { isEnsemble } from '../../core/native/logletKinds.ts';
 import { plural } from '../../core/text.ts';
 import {
   type Candidate,

@@ -1,7 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import { readdir, readFile, unlink } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
-import type { Chain, ChainIdentity } from '../../core/chain.ts';
 import {
   decodeJson,
   decodeRegister,
@@ -18,6 +17,7 @@ import {
   UnknownVersion,
 } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
+import type { Chain, ChainIdentity } from '../../core/native/chain.ts';
 import {
   createFile,
   fileFailure,

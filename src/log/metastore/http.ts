@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import type { Chain, ChainIdentity } from '../../core/chain.ts';
 import {
   chainLineSchema,
   compareAndSetReplySchema,
@@ -20,7 +19,8 @@ import {
   UnknownVersion,
 } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
-import type { RegisterLimit } from '../../core/registerSize.ts';
+import type { Chain, ChainIdentity } from '../../core/native/chain.ts';
+import type { RegisterLimit } from '../../core/native/registerSize.ts';
 import { describeBareStatus, isBackendDown } from '../../system/network.ts';
 import { type BatchedCall, batchCalls } from '../http/batchedCalls.ts';
 import {

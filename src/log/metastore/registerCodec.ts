@@ -1,8 +1,8 @@
-import type { Chain } from '../../core/chain.ts';
 import { decodeJson, decodeRegister, metaStoreIdentitySchema } from '../../core/codec/chain.ts';
 import { DrError, ignoreCorruption, NOTHING_WRITTEN, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
+import type { Chain } from '../../core/native/chain.ts';
 
 /** How messages name a MetaStore that keeps its registers under a path. */
 interface Naming {

@@ -1,7 +1,7 @@
-import { type Chain, type ChainIdentity, chainDigest } from '../../core/chain.ts';
 import { orDamaged, refusal } from '../../core/errors.ts';
-import { compareMoments } from '../../core/generation.ts';
 import type { ClusterId, LogId } from '../../core/ids.ts';
+import { type Chain, type ChainIdentity, chainDigest } from '../../core/native/chain.ts';
+import { compareMoments } from '../../core/native/generation.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { ChainCache, MetaStore } from '../metaStore.ts';
 

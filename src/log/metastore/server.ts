@@ -1,7 +1,6 @@
 import { Readable } from 'node:stream';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { z } from 'zod';
-import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/chain.ts';
 import { compareAndSetRequestSchema, type failureReplySchema } from '../../core/codec/chain.ts';
 import { toJsonWithChain } from '../../core/codec/chainJson.ts';
 import { firstProblem, logIdSchema, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
@@ -9,6 +8,7 @@ import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
 import { DrError, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
+import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/native/chain.ts';
 import type { CompareAndSetOutcome, MetaStore } from '../metaStore.ts';
 import type { Outcome } from '../serving/access.ts';
 import { sendBatch } from '../serving/batch.ts';

@@ -1,8 +1,8 @@
 import { z } from 'zod';
-import type { Chain, ChainIdentity, Segment } from '../../core/chain.ts';
 import { leanChainSchema, tryDecodeJson } from '../../core/codec/chain.ts';
 import { toJson } from '../../core/codec/common.ts';
 import type { LogId } from '../../core/ids.ts';
+import type { Chain, ChainIdentity, Segment } from '../../core/native/chain.ts';
 import { Batcher } from '../http/batches.ts';
 import type { Call, Reply } from '../http/connection.ts';
 import { decodeBatchLines } from '../wire/batch.ts';

@@ -1,6 +1,6 @@
-import type { Entry } from '../../core/chain.ts';
 import { takeBatch } from '../../core/compare.ts';
 import type { Position } from '../../core/ids.ts';
+import type { Entry } from '../../core/native/chain.ts';
 
 /** The entries that a sequencer still keeps, consecutive in [base, end). */
 export class EntryWindow {

@@ -1,9 +1,9 @@
-import type { Entry } from '../../core/chain.ts';
 import { sumBy, takeBatch } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
 import { PortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
-import type { LogTrim } from '../../core/logletState.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import type { LogTrim } from '../../core/native/logletState.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import { step } from './machine/machine.ts';
 import {

@@ -3,7 +3,7 @@ import { largest, omitUndefined } from '../../core/compare.ts';
 import { ignoreCorruption, isPortError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
+import type { ServerStatus } from '../../core/native/logletState.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { InventoryItem, LogServer } from '../logServer.ts';
 import type { StoredLoglet } from '../wire/frames.ts';

@@ -1,10 +1,10 @@
 import type { Span } from '../../core/archive.ts';
-import type { Entry } from '../../core/chain.ts';
 import { omitUndefined } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
-import type { Generation } from '../../core/generation.ts';
 import type { ClusterId, LogletId, StoreId } from '../../core/ids.ts';
-import type { ServerStatus } from '../../core/logletState.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import type { Generation } from '../../core/native/generation.ts';
+import type { ServerStatus } from '../../core/native/logletState.ts';
 import type { Answer, RepairOptions } from '../logServer.ts';
 import type { CommandKind, Commands, Replies } from './machine/commands.ts';
 import type { ServerRecord } from './store.ts';

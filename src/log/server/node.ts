@@ -1,5 +1,4 @@
 import { omitUndefined } from '../../core/compare.ts';
-import type { Generation } from '../../core/generation.ts';
 import {
   type Incarnation,
   incarnation,
@@ -8,7 +7,8 @@ import {
   type Position,
   type ServerId,
 } from '../../core/ids.ts';
-import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../core/logletState.ts';
+import type { Generation } from '../../core/native/generation.ts';
+import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../core/native/logletState.ts';
 import { waitAtMost } from '../../system/hedge.ts';
 import type { Clock, Random } from '../../system/ports.ts';
 import type {

@@ -1,11 +1,11 @@
-import type { Entry } from '../../core/chain.ts';
 import { crc32c } from '../../core/codec/common.ts';
 import { smallest } from '../../core/compare.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import { replicaGroups, separateStripes } from '../../core/native/stripes.ts';
 import { containsCommitQuorum, type QuorumSystem, quorumSystem } from '../../core/quorum.ts';
-import { replicaGroups, separateStripes } from '../../core/stripes.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { Answer, AppendOutcome, LogServer, Refusal } from '../logServer.ts';
 import { EntryWindow } from './entryWindow.ts';

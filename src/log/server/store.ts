@@ -1,10 +1,10 @@
-import type { Entry } from '../../core/chain.ts';
 import { crc32c } from '../../core/codec/common.ts';
-import type { Descriptor } from '../../core/descriptor.ts';
 import { PortError } from '../../core/errors.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
-import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/logletState.ts';
-import { isOwn, placeholder } from '../../core/stripes.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { Descriptor } from '../../core/native/descriptor.ts';
+import type { LogletState, LogTrim, Room, ServerStatus } from '../../core/native/logletState.ts';
+import { isOwn, placeholder } from '../../core/native/stripes.ts';
 
 /** A store's record of itself, first written when the store is formatted. */
 export interface ServerRecord extends Omit<ServerStatus, 'incarnation' | 'software' | 'room'> {

@@ -1,6 +1,6 @@
-import type { Entry } from '../../core/chain.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../core/ids.ts';
+import type { Entry } from '../../core/native/chain.ts';
 import type { Clock } from '../../system/ports.ts';
 import { backOffMs, rest } from '../../system/retry.ts';
 import type { Answer, LogServer, Refusal } from '../logServer.ts';

@@ -1,7 +1,7 @@
-import type { Entry } from '../../core/chain.ts';
 import { largest, smallest } from '../../core/compare.ts';
 import type { LogletId, Position } from '../../core/ids.ts';
-import { stripeAt } from '../../core/stripes.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import { stripeAt } from '../../core/native/stripes.ts';
 import type { Clock } from '../../system/ports.ts';
 import type { Commands, Replies } from './machine/commands.ts';
 import type { LogletRecord, View } from './store.ts';

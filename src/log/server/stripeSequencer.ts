@@ -2,7 +2,7 @@ import { smallest } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import { NO_PAYLOAD, nextOwn, type Stripe } from '../../core/stripes.ts';
+import { NO_PAYLOAD, nextOwn, type Stripe } from '../../core/native/stripes.ts';
 import { backOffMs, rest } from '../../system/retry.ts';
 import { appendParts } from '../loglets/striped.ts';
 import type { Answer, AppendOutcome, Refusal, StripePart } from '../logServer.ts';

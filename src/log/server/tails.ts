@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/compare.ts';
 import { isPortError } from '../../core/errors.ts';
 import type { LogletId } from '../../core/ids.ts';
-import type { LogletState } from '../../core/logletState.ts';
+import type { LogletState } from '../../core/native/logletState.ts';
 import type { CopyTail, Tails } from '../logServer.ts';
 import type { View, Write } from './store.ts';
 

@@ -1,5 +1,5 @@
-import type { Entry } from '../../core/chain.ts';
 import type { Position } from '../../core/ids.ts';
+import type { Entry } from '../../core/native/chain.ts';
 
 const CRC_BYTES = 4;
 

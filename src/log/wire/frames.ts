@@ -1,4 +1,3 @@
-import type { Entry } from '../../core/chain.ts';
 import { crc32c, toDataView, toJson } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
 import { compiled } from '../../core/codec/remembered.ts';
@@ -6,7 +5,8 @@ import { logletStateSchema } from '../../core/codec/shapes.ts';
 import { PortError } from '../../core/errors.ts';
 import { type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import { LIMITS } from '../../core/limits.ts';
-import type { LogletState } from '../../core/logletState.ts';
+import type { Entry } from '../../core/native/chain.ts';
+import type { LogletState } from '../../core/native/logletState.ts';
 import type { InventoryItem } from '../logServer.ts';
 import { FramedEntry } from './framedEntry.ts';
 import { inventoryItemSchema } from './logServer.ts';

@@ -1,4 +1,4 @@
-import { describeSplit, type EnsembleMember, EnsembleSplit } from '../../core/ensemble.ts';
+import { describeSplit, type EnsembleMember, EnsembleSplit } from '../../core/native/ensemble.ts';
 import { waitAtMost } from '../../system/hedge.ts';
 import { systemClock } from '../../system/machine.ts';
 import { formatServer, type ZooKeeperServer } from './address.ts';

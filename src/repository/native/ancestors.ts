@@ -1,9 +1,9 @@
-import { type Chain, endOfSegment, findSegment } from '../../core/chain.ts';
 import { smallest } from '../../core/compare.ts';
-import type { LogletEnd } from '../../core/cursor.ts';
-import { type RegisterMoment, sameGeneration } from '../../core/generation.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../core/ids.ts';
-import { isRestoredFrom } from '../../core/restorePoint.ts';
+import { type Chain, endOfSegment, findSegment } from '../../core/native/chain.ts';
+import type { LogletEnd } from '../../core/native/cursor.ts';
+import { type RegisterMoment, sameGeneration } from '../../core/native/generation.ts';
+import { isRestoredFrom } from '../../core/native/restorePoint.ts';
 import type { Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import { unlessSigned } from '../signed/keyless.ts';

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { assess } from '../../../src/commands/assess/native.ts';
 import { assessText, nextAfterAssess } from '../../../src/commands/assess/text.ts';
-import { lastSegment } from '../../../src/core/chain.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import { PortError, type PortFailure } from '../../../src/core/errors.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
 import { type Cluster, requireRegister } from '../../../src/engines/native/cluster.ts';
 import { NO_ANSWERS } from '../../../src/guide/choose.ts';
 import { holds } from '../../../src/guide/conditions.ts';

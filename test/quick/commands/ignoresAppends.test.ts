@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { isRebuildNeeded } from '../../../src/commands/rebuild-metastore/native/draft.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
-import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
+import { NO_CONSENT } from '../../../src/core/native/reconstruct/consent.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { strandLog } from '../../../src/lab/sandbox/disasters.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
-import { RECENT_SEGMENTS } from '../../../src/core/settledLoglets.ts';
+import { RECENT_SEGMENTS } from '../../../src/core/native/settledLoglets.ts';
 import {
   currentRegister,
   registerToExtend,

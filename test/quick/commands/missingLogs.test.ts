@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { assess } from '../../../src/commands/assess/native.ts';
 import { assessText } from '../../../src/commands/assess/text.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { CLUSTER_ID, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';
 import { around } from '../../support/faults.ts';

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { assess } from '../../../src/commands/assess/native.ts';
-import { lastSegment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
 import { summarize } from '../../../src/guide/summary.ts';
 import { LOG, payloads, TestCluster, texts } from '../../support/cluster.ts';
 import { operationsOn } from '../../support/recovery.ts';

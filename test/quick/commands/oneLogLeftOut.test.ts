@@ -4,8 +4,8 @@ import { assess } from '../../../src/commands/assess/native.ts';
 import { nextForRebuild } from '../../../src/commands/rebuild-metastore/native/advice.ts';
 import { rebuildKind } from '../../../src/commands/rebuild-metastore/native/plan.ts';
 import { restoredText } from '../../../src/commands/rebuild-metastore/native/text.ts';
-import type { Chain } from '../../../src/core/chain.ts';
 import { logId, type ServerId } from '../../../src/core/ids.ts';
+import type { Chain } from '../../../src/core/native/chain.ts';
 import { CLUSTER_ID, payloads, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { applied, operationsOn, planned } from '../../support/recovery.ts';
 

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../../src/commands/assess/native.ts';
-import type { Chain } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
-import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
+import type { Chain } from '../../../src/core/native/chain.ts';
+import { FIRST_GENERATION, type Generation } from '../../../src/core/native/generation.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { currentRegister } from '../../../src/engines/native/registers/currentRegister.ts';

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { canonicalJson, sha256 } from '../../../src/core/canonical.ts';
-import { type Chain, chainDigest, lastSegment } from '../../../src/core/chain.ts';
 import { decodeJson, decodeRegister, encodeRegister } from '../../../src/core/codec/chain.ts';
 import {
   crc32c,
@@ -11,8 +10,9 @@ import {
 } from '../../../src/core/codec/common.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
 import { decodeExportedLine, describeEntry, exportedLine } from '../../../src/core/codec/exportedEntry.ts';
-import { successorDescriptor } from '../../../src/core/descriptor.ts';
 import { logId, logletId } from '../../../src/core/ids.ts';
+import { type Chain, chainDigest, lastSegment } from '../../../src/core/native/chain.ts';
+import { successorDescriptor } from '../../../src/core/native/descriptor.ts';
 import { aChain, extended } from '../../support/chains.ts';
 
 test('rejects a position of 2^63, and accepts the one below it', () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { commandOn, consentFlags, nextCommand } from '../../../src/core/commandLine.ts';
 import { logId } from '../../../src/core/ids.ts';
-import { appendCommand } from '../../../src/core/reconstruct/holdings.ts';
+import { appendCommand } from '../../../src/core/native/reconstruct/holdings.ts';
 import { byName, logsText } from '../../../src/core/text.ts';
 
 it.each([

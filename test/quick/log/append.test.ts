@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../../src/commands/assess/native.ts';
-import { lastSegment } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { clusterId } from '../../../src/core/ids.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { chainProblems } from '../../../src/core/chain.ts';
 import type { Durability } from '../../../src/core/durability.ts';
 import { DrError, PortError } from '../../../src/core/errors.ts';
+import { chainProblems } from '../../../src/core/native/chain.ts';
 import type { AppendResult } from '../../../src/log/client/appendQueue.ts';
 import type { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { LOG, payloads, seenThrough, TestCluster } from '../../support/cluster.ts';

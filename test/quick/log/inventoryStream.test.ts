@@ -3,8 +3,8 @@ import { expect, test } from 'vitest';
 import { canonicalJson } from '../../../src/core/canonical.ts';
 import { toJson } from '../../../src/core/codec/common.ts';
 import { Descriptors } from '../../../src/core/codec/descriptor.ts';
-import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
 import { isPortError } from '../../../src/core/errors.ts';
+import { type Descriptor, descriptorDigest } from '../../../src/core/native/descriptor.ts';
 import { Inventories } from '../../../src/log/http/inventories.ts';
 import type { InventoryItem } from '../../../src/log/logServer.ts';
 import {

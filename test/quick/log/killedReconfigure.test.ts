@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { chainProblems } from '../../../src/core/chain.ts';
+import { chainProblems } from '../../../src/core/native/chain.ts';
 import type { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts, type World } from '../../support/cluster.ts';
 import { Killed, Life } from '../../support/faults.ts';

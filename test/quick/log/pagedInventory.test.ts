@@ -9,9 +9,9 @@ import {
   lineageEntrySchema,
   logletStateSchema,
 } from '../../../src/core/codec/shapes.ts';
-import { type Descriptor, descriptorDigest } from '../../../src/core/descriptor.ts';
 import { isPortError } from '../../../src/core/errors.ts';
-import type { CloseRecord, LogletState } from '../../../src/core/logletState.ts';
+import { type Descriptor, descriptorDigest } from '../../../src/core/native/descriptor.ts';
+import type { CloseRecord, LogletState } from '../../../src/core/native/logletState.ts';
 import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../../../src/log/wire/frames.ts';
 import { decodePagedInventory, type Pages } from '../../../src/log/wire/inventory/decode.ts';
 import { PageEncoder } from '../../../src/log/wire/inventory/encode.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { identityOf, segmentAt } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
+import { identityOf, segmentAt } from '../../../src/core/native/chain.ts';
 import type { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';

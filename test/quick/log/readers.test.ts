@@ -1,8 +1,8 @@
 import { describe, expect, test, vi } from 'vitest';
-import { identityOf } from '../../../src/core/chain.ts';
-import { decodeCursor } from '../../../src/core/cursor.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { logId } from '../../../src/core/ids.ts';
+import { identityOf } from '../../../src/core/native/chain.ts';
+import { decodeCursor } from '../../../src/core/native/cursor.ts';
 import { clientPorts } from '../../../src/engines/native/cluster.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import type { LogReader, ReaderOptions } from '../../../src/log/client/reader/logReader.ts';

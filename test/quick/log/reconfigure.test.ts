@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { type Chain, lastSegment, type SnapshotPolicy } from '../../../src/core/chain.ts';
 import { DrError, PortError } from '../../../src/core/errors.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { recoveryId, serverId } from '../../../src/core/ids.ts';
+import { type Chain, lastSegment, type SnapshotPolicy } from '../../../src/core/native/chain.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';

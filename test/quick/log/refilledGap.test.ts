@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { identityOf } from '../../../src/core/chain.ts';
+import { identityOf } from '../../../src/core/native/chain.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import { LOG, payloads, TestCluster } from '../../support/cluster.ts';
 

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../../src/commands/assess/native.ts';
-import type { Chain } from '../../../src/core/chain.ts';
-import { lastSegment } from '../../../src/core/chain.ts';
 import { packSegments, unpackSegments } from '../../../src/core/codec/packedSegments.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
+import type { Chain } from '../../../src/core/native/chain.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
 import { judgeLoglet } from '../../../src/core/placement/tolerance.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';

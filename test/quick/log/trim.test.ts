@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { identityOf } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
+import { identityOf } from '../../../src/core/native/chain.ts';
 import { LOG, payloads, seenThrough, TestCluster, texts } from '../../support/cluster.ts';
 import { around, Killed, Life } from '../../support/faults.ts';
 

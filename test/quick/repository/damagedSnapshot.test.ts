@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { type Chain, lastSegment, trimChain } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import { logletId, recoveryId } from '../../../src/core/ids.ts';
+import { type Chain, lastSegment, trimChain } from '../../../src/core/native/chain.ts';
 import { documentKey, encodeDocument, withDigest } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { EncryptedRepository } from '../../../src/repository/signed/encryptedRepository.ts';

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { type Chain, trimChain } from '../../../src/core/chain.ts';
-import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import { clusterId, logId, recoveryId } from '../../../src/core/ids.ts';
+import { type Chain, trimChain } from '../../../src/core/native/chain.ts';
+import { FIRST_GENERATION, type Generation } from '../../../src/core/native/generation.ts';
 import { documentKey, encodeDocument } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { aChain, CLUSTER, chainVersions } from '../../support/chains.ts';

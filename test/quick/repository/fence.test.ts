@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import type { Chain } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
-import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
+import type { Chain } from '../../../src/core/native/chain.ts';
+import { FIRST_GENERATION, type Generation } from '../../../src/core/native/generation.ts';
 import { claimKey } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { aChain, CLUSTER, chainVersions, extended } from '../../support/chains.ts';

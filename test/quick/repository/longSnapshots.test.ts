@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { type Chain, chainDigest, trimChain } from '../../../src/core/chain.ts';
 import { logId, recoveryId } from '../../../src/core/ids.ts';
+import { type Chain, chainDigest, trimChain } from '../../../src/core/native/chain.ts';
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
 import { verifyBackups } from '../../../src/engines/native/backup/verifyBackups.ts';
 import { documentKey, logsPrefix, partsPrefix } from '../../../src/repository/native/snapshots/format.ts';

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest';
-import { type Chain, lastSegment, trimChain } from '../../../src/core/chain.ts';
 import { logId, logletId, recoveryId } from '../../../src/core/ids.ts';
+import { type Chain, lastSegment, trimChain } from '../../../src/core/native/chain.ts';
 import { logsPrefix, partsPrefix } from '../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import { aChain, CLUSTER, extended } from '../../support/chains.ts';

@@ -1,6 +1,6 @@
 import type { Span } from '../../../src/core/archive.ts';
-import type { Segment } from '../../../src/core/chain.ts';
 import { MAX_POSITION, type ServerId } from '../../../src/core/ids.ts';
+import type { Segment } from '../../../src/core/native/chain.ts';
 import { readRegisters } from '../../../src/engines/native/cluster.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { findUnreadable } from '../../../src/repository/checks/content.ts';

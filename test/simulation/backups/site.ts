@@ -1,5 +1,5 @@
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { type ClusterId, clusterId, type LogId, type ServerId, serverId } from '../../../src/core/ids.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
 import { type BackedUpCluster, clientPorts } from '../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';

@@ -1,6 +1,6 @@
 import type { RebuildPlan } from '../../../src/commands/rebuild-metastore/native/schema.ts';
 import type { LogId, LogletId, Position } from '../../../src/core/ids.ts';
-import type { LogPlan } from '../../../src/core/reconstruct/rebuild.ts';
+import type { LogPlan } from '../../../src/core/native/reconstruct/rebuild.ts';
 import { isSame } from '../oracle/generations.ts';
 import type { Recovery } from '../recovery.ts';
 import type { RunRecord } from '../run.ts';

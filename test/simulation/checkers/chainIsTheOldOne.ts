@@ -1,7 +1,7 @@
-import { type Chain, lastSegment } from '../../../src/core/chain.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import { LIMITS } from '../../../src/core/limits.ts';
-import type { LogPlan } from '../../../src/core/reconstruct/rebuild.ts';
+import { type Chain, lastSegment } from '../../../src/core/native/chain.ts';
+import type { LogPlan } from '../../../src/core/native/reconstruct/rebuild.ts';
 import { isEarlier, isSame } from '../oracle/generations.ts';
 import type { RunRecord } from '../run.ts';
 import { appliedTo } from './applied.ts';

@@ -1,4 +1,4 @@
-import type { LogPlan } from '../../../src/core/reconstruct/rebuild.ts';
+import type { LogPlan } from '../../../src/core/native/reconstruct/rebuild.ts';
 import type { RunRecord } from '../run.ts';
 import type { Checker, Violation } from './checkers.ts';
 

@@ -1,5 +1,5 @@
-import type { Chain } from '../../../src/core/chain.ts';
 import type { LogletId, Position } from '../../../src/core/ids.ts';
+import type { Chain } from '../../../src/core/native/chain.ts';
 import { isEarlier } from '../oracle/generations.ts';
 import { appliedTo } from './applied.ts';
 import type { Checker, Violation } from './checkers.ts';

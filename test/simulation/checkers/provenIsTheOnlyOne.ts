@@ -1,6 +1,6 @@
-import { lastSegment } from '../../../src/core/chain.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
-import type { LogPlan } from '../../../src/core/reconstruct/rebuild.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
+import type { LogPlan } from '../../../src/core/native/reconstruct/rebuild.ts';
 import { type Possible, possibleChains } from '../possible.ts';
 import type { RunRecord } from '../run.ts';
 import type { RunReport } from '../tally.ts';

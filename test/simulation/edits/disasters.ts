@@ -1,8 +1,8 @@
 import { planRebuild } from '../../../src/commands/rebuild-metastore/native/plan.ts';
 import type { RebuildPlan } from '../../../src/commands/rebuild-metastore/native/schema.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { recoveryId, type ServerId, type StoreId, serverId } from '../../../src/core/ids.ts';
-import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
+import { NO_CONSENT } from '../../../src/core/native/reconstruct/consent.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';

@@ -1,5 +1,5 @@
-import { lastSegment } from '../../../src/core/chain.ts';
 import type { LogId, ServerId, StoreId } from '../../../src/core/ids.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
 import { newLogIn } from '../../../src/engines/native/cluster.ts';
 import { reconfigure } from '../chores.ts';
 import { MixedCluster } from '../mixed/cluster.ts';

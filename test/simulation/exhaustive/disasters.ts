@@ -1,6 +1,5 @@
 import { draftRebuild } from '../../../src/commands/rebuild-metastore/native/draft.ts';
 import type { Observation, ServerAnswer } from '../../../src/core/evidence.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import {
   incarnation,
   type LogletId,
@@ -10,10 +9,11 @@ import {
   serverId,
   storeId,
 } from '../../../src/core/ids.ts';
-import { listServers } from '../../../src/core/knownServers.ts';
-import type { ServerStatus } from '../../../src/core/logletState.ts';
-import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
-import { type Reconstruction, reconstructLog } from '../../../src/core/reconstruct/reconstruct.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
+import { listServers } from '../../../src/core/native/knownServers.ts';
+import type { ServerStatus } from '../../../src/core/native/logletState.ts';
+import { NO_CONSENT } from '../../../src/core/native/reconstruct/consent.ts';
+import { type Reconstruction, reconstructLog } from '../../../src/core/native/reconstruct/reconstruct.ts';
 import { isWarnedOf } from '../oracle/missingLog.ts';
 import { findExcuse, findOmitted, type ProvenPlan } from '../oracle/provenLoss.ts';
 import { CLUSTER, type Disk, has, LOG, type Servers, type State, ZONES } from './model.ts';

@@ -1,7 +1,4 @@
-import { type Chain, extendChain, lastSegment, type Segment, trimChain } from '../../../src/core/chain.ts';
-import { type Descriptor, successorDescriptor, toSegment } from '../../../src/core/descriptor.ts';
 import type { Durability, Location } from '../../../src/core/durability.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import {
   clusterId,
   incarnation,
@@ -13,10 +10,19 @@ import {
   serverId,
   storeId,
 } from '../../../src/core/ids.ts';
-import { type LogletState, type LogTrim, toCloseRecord } from '../../../src/core/logletState.ts';
+import {
+  type Chain,
+  extendChain,
+  lastSegment,
+  type Segment,
+  trimChain,
+} from '../../../src/core/native/chain.ts';
+import { type Descriptor, successorDescriptor, toSegment } from '../../../src/core/native/descriptor.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
+import { type LogletState, type LogTrim, toCloseRecord } from '../../../src/core/native/logletState.ts';
+import { isDisposable, judgeStores, type StoreReport } from '../../../src/core/native/siblingCheck.ts';
+import { endAfterLoss, inferTail, tailAcceptingLoss, tailAnswer } from '../../../src/core/native/tail.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../src/core/quorum.ts';
-import { isDisposable, judgeStores, type StoreReport } from '../../../src/core/siblingCheck.ts';
-import { endAfterLoss, inferTail, tailAcceptingLoss, tailAnswer } from '../../../src/core/tail.ts';
 import { firstChain } from '../../../src/log/client/createLog.ts';
 import type { Truth } from '../oracle/provenLoss.ts';
 

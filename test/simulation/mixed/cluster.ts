@@ -1,6 +1,6 @@
-import { type Chain, segmentAt } from '../../../src/core/chain.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
 import type { LogId, LogletId, ServerId, StoreId } from '../../../src/core/ids.ts';
+import { type Chain, segmentAt } from '../../../src/core/native/chain.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import type { VirtualLog } from '../../../src/log/client/virtualLog.ts';
 import { type Chore, chore } from '../chores.ts';

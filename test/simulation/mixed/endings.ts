@@ -1,7 +1,7 @@
 import { assess } from '../../../src/commands/assess/native.ts';
-import { lastSegment, type Segment } from '../../../src/core/chain.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import type { Position } from '../../../src/core/ids.ts';
+import { lastSegment, type Segment } from '../../../src/core/native/chain.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';

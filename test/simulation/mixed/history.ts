@@ -1,6 +1,6 @@
-import { lastSegment } from '../../../src/core/chain.ts';
 import { ensembleRule } from '../../../src/core/durability.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
 import type { SuccessorRequest } from '../../../src/log/client/reconfigure/provision.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { reconfigure } from '../chores.ts';

@@ -1,5 +1,5 @@
-import { lastSegment } from '../../../src/core/chain.ts';
-import { separateStripes } from '../../../src/core/stripes.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
+import { separateStripes } from '../../../src/core/native/stripes.ts';
 import type { MixedCluster } from './cluster.ts';
 
 /**

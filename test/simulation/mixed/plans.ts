@@ -2,7 +2,7 @@ import { planRebuild } from '../../../src/commands/rebuild-metastore/native/plan
 import type { RebuildPlan } from '../../../src/commands/rebuild-metastore/native/schema.ts';
 import type { Observation, ObservedServer } from '../../../src/core/evidence.ts';
 import { type LogletId, recoveryId, type ServerId, storeId } from '../../../src/core/ids.ts';
-import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
+import { NO_CONSENT } from '../../../src/core/native/reconstruct/consent.ts';
 import { findExcuse, findOmitted, type Truth } from '../oracle/provenLoss.ts';
 import type { MixedCluster } from './cluster.ts';
 

@@ -1,6 +1,6 @@
 import { applyRetire, observeRetire } from '../../../src/commands/retire/apply.ts';
 import { planRetire } from '../../../src/commands/retire/plan.ts';
-import { type Chain, lastSegment } from '../../../src/core/chain.ts';
+import { type Chain, lastSegment } from '../../../src/core/native/chain.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import { seal } from '../chores.ts';
 import { findOmitted } from '../oracle/provenLoss.ts';

@@ -1,5 +1,5 @@
-import { type Chain, segmentAt } from '../../../src/core/chain.ts';
 import type { LogletId } from '../../../src/core/ids.ts';
+import { type Chain, segmentAt } from '../../../src/core/native/chain.ts';
 import type { World } from '../sim/world.ts';
 
 /**

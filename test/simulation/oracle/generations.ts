@@ -1,4 +1,4 @@
-import type { Generation } from '../../../src/core/generation.ts';
+import type { Generation } from '../../../src/core/native/generation.ts';
 
 /** The oracle orders generations itself, so that it cannot share a bug with the code that it checks. */
 export function isEarlier(a: Generation, b: Generation): boolean {

@@ -1,6 +1,6 @@
-import type { Chain, Entry, Segment } from '../../../src/core/chain.ts';
-import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { LogId, LogletId, Position, ServerId, StoreId } from '../../../src/core/ids.ts';
+import type { Chain, Entry, Segment } from '../../../src/core/native/chain.ts';
+import type { Descriptor } from '../../../src/core/native/descriptor.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem } from '../../../src/core/quorum.ts';
 import type { StripePart } from '../../../src/log/logServer.ts';
 import type { Write } from '../../../src/log/server/store.ts';

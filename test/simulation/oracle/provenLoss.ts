@@ -1,7 +1,7 @@
-import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { NodesetMember } from '../../../src/core/durability.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
 import type { Interval, LogletId, Position, StoreId } from '../../../src/core/ids.ts';
+import type { Descriptor } from '../../../src/core/native/descriptor.ts';
 
 /**
  * Judges a proven plan against the true history of a log that may have forked. The plan must contain every

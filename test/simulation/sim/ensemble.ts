@@ -1,11 +1,11 @@
+import { type ClusterId, serverId } from '../../../src/core/ids.ts';
 import {
   describeSplit,
   ENSEMBLE_LOCATION,
   type EnsembleMember,
   EnsembleSplit,
-} from '../../../src/core/ensemble.ts';
-import type { Generation } from '../../../src/core/generation.ts';
-import { type ClusterId, serverId } from '../../../src/core/ids.ts';
+} from '../../../src/core/native/ensemble.ts';
+import type { Generation } from '../../../src/core/native/generation.ts';
 import type { Ensemble } from '../../../src/engines/native/cluster.ts';
 import { ZooKeeperStore } from '../../../src/log/loglets/zookeeper/zooKeeperStore.ts';
 import { MemoryZooKeeper } from '../../support/memory/zookeeper.ts';

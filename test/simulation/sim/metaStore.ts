@@ -1,4 +1,4 @@
-import type { Chain } from '../../../src/core/chain.ts';
+import type { Chain } from '../../../src/core/native/chain.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import type { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { failure, type Network } from './network.ts';

@@ -1,10 +1,8 @@
 import type { RebuildPlan } from '../../../src/commands/rebuild-metastore/native/schema.ts';
-import type { Chain, SnapshotPolicy } from '../../../src/core/chain.ts';
 import { decodeExportedLine } from '../../../src/core/codec/exportedEntry.ts';
 import type { Location, SuccessorRule } from '../../../src/core/durability.ts';
 import type { DrError } from '../../../src/core/errors.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
-import { compareGenerations, FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import {
   clusterId,
   type LogId,
@@ -14,7 +12,13 @@ import {
   type ServerId,
   serverId,
 } from '../../../src/core/ids.ts';
-import { isOwn } from '../../../src/core/stripes.ts';
+import type { Chain, SnapshotPolicy } from '../../../src/core/native/chain.ts';
+import {
+  compareGenerations,
+  FIRST_GENERATION,
+  type Generation,
+} from '../../../src/core/native/generation.ts';
+import { isOwn } from '../../../src/core/native/stripes.ts';
 import type { Cluster } from '../../../src/engines/native/cluster.ts';
 import type { LogletPolicy } from '../../../src/log/client/context.ts';
 import { VirtualLog } from '../../../src/log/client/virtualLog.ts';

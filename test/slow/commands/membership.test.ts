@@ -10,8 +10,8 @@ import { applyRetire, observeRetire } from '../../../src/commands/retire/apply.t
 import type { RetireConsent, RetirePlan } from '../../../src/commands/retire/draft.ts';
 import { planRetire } from '../../../src/commands/retire/plan.ts';
 import { PortError } from '../../../src/core/errors.ts';
-import { FIRST_GENERATION } from '../../../src/core/generation.ts';
 import { logId, serverId } from '../../../src/core/ids.ts';
+import { FIRST_GENERATION } from '../../../src/core/native/generation.ts';
 import { type Cluster, newLogIn } from '../../../src/engines/native/cluster.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';

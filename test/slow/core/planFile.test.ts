@@ -8,7 +8,7 @@ import { planSeal } from '../../../src/commands/seal/native/plan.ts';
 import { anyPlanSchema, decodePlanFile } from '../../../src/commands/shared/savedPlans.ts';
 import { evidenceOptionsSchema, NO_EVIDENCE } from '../../../src/core/evidence.ts';
 import { recoveryId } from '../../../src/core/ids.ts';
-import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
+import { NO_CONSENT } from '../../../src/core/native/reconstruct/consent.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';

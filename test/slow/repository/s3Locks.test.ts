@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { DeleteObjectCommand, PutObjectCommand, type S3Client } from '@aws-sdk/client-s3';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { chainDigest } from '../../../src/core/chain.ts';
+import { chainDigest } from '../../../src/core/native/chain.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../src/repository/repository.ts';

@@ -1,9 +1,9 @@
 import { sha256 } from '../../../src/core/canonical.ts';
-import type { Entry } from '../../../src/core/chain.ts';
 import { crc32c } from '../../../src/core/codec/common.ts';
-import type { Descriptor } from '../../../src/core/descriptor.ts';
-import { FIRST_GENERATION, type Generation } from '../../../src/core/generation.ts';
 import { clusterId, logId, logletId, type Position, recoveryId } from '../../../src/core/ids.ts';
+import type { Entry } from '../../../src/core/native/chain.ts';
+import type { Descriptor } from '../../../src/core/native/descriptor.ts';
+import { FIRST_GENERATION, type Generation } from '../../../src/core/native/generation.ts';
 import type { Answer, InventoryItem, LogServer, SealedLoglet } from '../../../src/log/logServer.ts';
 import { systemRandom } from '../../../src/system/machine.ts';
 

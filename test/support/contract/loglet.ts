@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import type { Generation } from '../../../src/core/generation.ts';
 import type { LogId } from '../../../src/core/ids.ts';
-import { inferTail, tailAnswer } from '../../../src/core/tail.ts';
+import type { Generation } from '../../../src/core/native/generation.ts';
+import { inferTail, tailAnswer } from '../../../src/core/native/tail.ts';
 import type { Loglet } from '../../../src/log/loglets/loglet.ts';
 
 export interface LogletWorld {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Chain, type ChainIdentity, identityOf } from '../../../src/core/chain.ts';
 import { logId } from '../../../src/core/ids.ts';
+import { type Chain, type ChainIdentity, identityOf } from '../../../src/core/native/chain.ts';
 import type { MetaStore } from '../../../src/log/metaStore.ts';
 import { aChain, chainVersions, extended } from '../chains.ts';
 import { collect } from '../snapshots.ts';

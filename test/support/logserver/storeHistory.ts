@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { vi } from 'vitest';
-import type { Descriptor } from '../../../src/core/descriptor.ts';
+import type { Descriptor } from '../../../src/core/native/descriptor.ts';
 import type { LogServerNode } from '../../../src/log/server/node.ts';
 import type { Rng } from '../../simulation/sim/rng.ts';
 import { closeRecord, describeLoglet, GENERATION, only, value } from '../contract/logServerWorld.ts';

@@ -1,7 +1,7 @@
-import type { Entry } from '../../../src/core/chain.ts';
 import { crc32c } from '../../../src/core/codec/common.ts';
 import { DrError, isPortError } from '../../../src/core/errors.ts';
 import { type LogletId, serverId } from '../../../src/core/ids.ts';
+import type { Entry } from '../../../src/core/native/chain.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { openStore, openStoreReadOnly } from '../../../src/log/server/lmdb/open.ts';
 import { LogServerNode } from '../../../src/log/server/node.ts';

@@ -1,6 +1,6 @@
 import { PortError } from '../../../src/core/errors.ts';
-import type { Generation } from '../../../src/core/generation.ts';
 import { type ClusterId, type ServerId, storeId } from '../../../src/core/ids.ts';
+import type { Generation } from '../../../src/core/native/generation.ts';
 import type { LogServer } from '../../../src/log/logServer.ts';
 import { LogServerNode, type NodeOptions } from '../../../src/log/server/node.ts';
 import type { Clock, Random } from '../../../src/system/ports.ts';

@@ -1,8 +1,8 @@
 import { canonicalJson } from '../../../src/core/canonical.ts';
-import type { Entry } from '../../../src/core/chain.ts';
-import type { Descriptor } from '../../../src/core/descriptor.ts';
 import type { LogId, LogletId, Position } from '../../../src/core/ids.ts';
-import type { LogTrim, Room } from '../../../src/core/logletState.ts';
+import type { Entry } from '../../../src/core/native/chain.ts';
+import type { Descriptor } from '../../../src/core/native/descriptor.ts';
+import type { LogTrim, Room } from '../../../src/core/native/logletState.ts';
 import { entryKey } from '../../../src/log/server/groupCommit.ts';
 import {
   type LogletRecord,

@@ -1,6 +1,6 @@
-import type { Chain, ChainIdentity } from '../../../src/core/chain.ts';
 import { PortError } from '../../../src/core/errors.ts';
 import type { LogId } from '../../../src/core/ids.ts';
+import type { Chain, ChainIdentity } from '../../../src/core/native/chain.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../../src/log/metaStore.ts';
 import { holds, indexAfter } from '../../../src/log/metastore/sameCluster.ts';
 

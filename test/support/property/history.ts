@@ -1,5 +1,3 @@
-import { type Chain, chainDigest, lastSegment } from '../../../src/core/chain.ts';
-import type { Descriptor } from '../../../src/core/descriptor.ts';
 import {
   type Durability,
   durabilityProblems,
@@ -7,12 +5,14 @@ import {
   type NodesetMember,
   type SuccessorRule,
 } from '../../../src/core/durability.ts';
-import { compareGenerations } from '../../../src/core/generation.ts';
 import { type LogletId, type ServerId, serverId, storeId } from '../../../src/core/ids.ts';
+import { type Chain, chainDigest, lastSegment } from '../../../src/core/native/chain.ts';
+import type { Descriptor } from '../../../src/core/native/descriptor.ts';
+import { compareGenerations } from '../../../src/core/native/generation.ts';
+import { NO_CONSENT } from '../../../src/core/native/reconstruct/consent.ts';
+import { reconstructLog } from '../../../src/core/native/reconstruct/reconstruct.ts';
+import { inferTail, type TailAnswer } from '../../../src/core/native/tail.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem } from '../../../src/core/quorum.ts';
-import { NO_CONSENT } from '../../../src/core/reconstruct/consent.ts';
-import { reconstructLog } from '../../../src/core/reconstruct/reconstruct.ts';
-import { inferTail, type TailAnswer } from '../../../src/core/tail.ts';
 import { FENCEABLE, generation, LOG, OFF, REPOSITORY, REQUIRED, type State, World } from '../evidence.ts';
 
 /**

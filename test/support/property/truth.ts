@@ -1,9 +1,9 @@
 import { canonicalJson } from '../../../src/core/canonical.ts';
-import { lastSegment } from '../../../src/core/chain.ts';
 import type { Observation } from '../../../src/core/evidence.ts';
+import { lastSegment } from '../../../src/core/native/chain.ts';
+import type { Reconstruction } from '../../../src/core/native/reconstruct/reconstruct.ts';
+import type { SegmentVerdict } from '../../../src/core/native/reconstruct/segments.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../src/core/quorum.ts';
-import type { Reconstruction } from '../../../src/core/reconstruct/reconstruct.ts';
-import type { SegmentVerdict } from '../../../src/core/reconstruct/segments.ts';
 import type { History } from './history.ts';
 
 export interface Case {

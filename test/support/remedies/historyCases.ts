@@ -1,6 +1,6 @@
 import { expect } from 'vitest';
 import { descriptorSchema } from '../../../src/core/codec/shapes.ts';
-import { descriptorDigest } from '../../../src/core/descriptor.ts';
+import { descriptorDigest } from '../../../src/core/native/descriptor.ts';
 import { dataFile, openDatabases } from '../../../src/log/server/lmdb/open.ts';
 import {
   decodeRecord,

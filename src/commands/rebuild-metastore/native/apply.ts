@@ -1,9 +1,9 @@
-import { lastSegment } from '../../../core/chain.ts';
 import { chainSchema } from '../../../core/codec/shapes.ts';
 import { DrError, messageOf, NOTHING_CHANGED } from '../../../core/errors.ts';
-import { describeGeneration, greatestGeneration } from '../../../core/generation.ts';
 import { type LogId, recoveryId } from '../../../core/ids.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
+import { lastSegment } from '../../../core/native/chain.ts';
+import { describeGeneration, greatestGeneration } from '../../../core/native/generation.ts';
 import {
   type LogPlan,
   type LogResult,
@@ -11,7 +11,7 @@ import {
   readConsent,
   type WrittenFile,
   writtenFileSchema,
-} from '../../../core/reconstruct/rebuild.ts';
+} from '../../../core/native/reconstruct/rebuild.ts';
 import { logsText, plural } from '../../../core/text.ts';
 import { assertNoneDenies, assertNotAlive } from '../../../engines/native/observe/liveness.ts';
 import { observe } from '../../../engines/native/observe/observe.ts';

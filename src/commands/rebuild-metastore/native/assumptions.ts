@@ -1,12 +1,12 @@
 import { hasConsent } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import type { MissingLogs } from '../../../core/missingLogs.ts';
-import type { Consent } from '../../../core/reconstruct/consent.ts';
-import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
-import type { Reconstruction } from '../../../core/reconstruct/reconstruct.ts';
-import { joined } from '../../../core/reconstruct/segments.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
+import type { MissingLogs } from '../../../core/native/missingLogs.ts';
+import type { Consent } from '../../../core/native/reconstruct/consent.ts';
+import type { LogPlan } from '../../../core/native/reconstruct/rebuild.ts';
+import type { Reconstruction } from '../../../core/native/reconstruct/reconstruct.ts';
+import { joined } from '../../../core/native/reconstruct/segments.ts';
 import { inflect, listed, listOf, plural, ranges } from '../../../core/text.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 

@@ -1,24 +1,28 @@
-import type { Chain } from '../../../core/chain.ts';
 import { grouped } from '../../../core/compare.ts';
 import { type ConsentFlag, encodeConsent, type Risk } from '../../../core/consent.ts';
 import { zoneOf } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import { storesNamed, storesRetired } from '../../../core/membership.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { storesNamed, storesRetired } from '../../../core/native/membership.ts';
 import {
   dependsOnLocations,
   mayHaveHosted,
   NO_LOCATIONS,
   type RecordedLocations,
   recordedLocations,
-} from '../../../core/pastLocations.ts';
-import { oldStores } from '../../../core/reconstruct/candidates.ts';
-import type { Consent } from '../../../core/reconstruct/consent.ts';
-import { type InstallEvidence, successorTerms } from '../../../core/reconstruct/logletInfo.ts';
-import { chainsOf, copiesOf, once } from '../../../core/reconstruct/order.ts';
-import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
-import { type Reconstruction, type Recovery, reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
-import type { SegmentVerdict } from '../../../core/reconstruct/segments.ts';
+} from '../../../core/native/pastLocations.ts';
+import { oldStores } from '../../../core/native/reconstruct/candidates.ts';
+import type { Consent } from '../../../core/native/reconstruct/consent.ts';
+import { type InstallEvidence, successorTerms } from '../../../core/native/reconstruct/logletInfo.ts';
+import { chainsOf, copiesOf, once } from '../../../core/native/reconstruct/order.ts';
+import type { LogPlan } from '../../../core/native/reconstruct/rebuild.ts';
+import {
+  type Reconstruction,
+  type Recovery,
+  reconstructLog,
+} from '../../../core/native/reconstruct/reconstruct.ts';
+import type { SegmentVerdict } from '../../../core/native/reconstruct/segments.ts';
 import type { RebuildPlan } from './schema.ts';
 
 /** The flags that an operator must give, each for its own risk; `--yes` implies none of them. */

@@ -1,8 +1,8 @@
 import { consentFlags } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
-import type { LogPlan } from '../../../core/reconstruct/rebuild.ts';
-import { settleText } from '../../../core/reconstruct/text.ts';
+import type { LogPlan } from '../../../core/native/reconstruct/rebuild.ts';
+import { settleText } from '../../../core/native/reconstruct/text.ts';
 import { capital, listOf, logsText } from '../../../core/text.ts';
 import type { RebuildPlan } from './schema.ts';
 

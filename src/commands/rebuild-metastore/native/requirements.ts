@@ -1,5 +1,5 @@
 import { encodeConsent, listGiven, missingFlags } from '../../../core/consent.ts';
-import { readConsent } from '../../../core/reconstruct/rebuild.ts';
+import { readConsent } from '../../../core/native/reconstruct/rebuild.ts';
 import type { Plan } from '../../../plans/plan.ts';
 import { type Requirements, readRequirements } from '../../../plans/requirements.ts';
 import type { RebuildPlan } from './schema.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../../../core/codec/common.ts';
 import { chainSchema } from '../../../core/codec/shapes.ts';
-import { logResultSchema, rebuildSchema } from '../../../core/reconstruct/rebuild.ts';
+import { logResultSchema, rebuildSchema } from '../../../core/native/reconstruct/rebuild.ts';
 import { planHead, plannedResult } from '../../../plans/plan.ts';
 
 export const planSchema = z.strictObject({

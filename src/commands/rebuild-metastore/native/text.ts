@@ -4,11 +4,11 @@ import { within, without } from '../../../core/archive.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
-import { describeGeneration } from '../../../core/generation.ts';
 import type { Interval, LogId } from '../../../core/ids.ts';
-import { appendCommand } from '../../../core/reconstruct/holdings.ts';
-import type { LogPlan, LogResult, WrittenFile } from '../../../core/reconstruct/rebuild.ts';
-import { holdingText, nodesetText } from '../../../core/reconstruct/text.ts';
+import { describeGeneration } from '../../../core/native/generation.ts';
+import { appendCommand } from '../../../core/native/reconstruct/holdings.ts';
+import type { LogPlan, LogResult, WrittenFile } from '../../../core/native/reconstruct/rebuild.ts';
+import { holdingText, nodesetText } from '../../../core/native/reconstruct/text.ts';
 import {
   anyOfText,
   inflect,

@@ -10,7 +10,7 @@ import {
   type RepairCounts,
   repairStepSchema,
   type SegmentRepair,
-} from '../../../core/repair.ts';
+} from '../../../core/native/repair.ts';
 import { byName, capital, inflect, listOf, names, plural } from '../../../core/text.ts';
 import { eachLog, Room } from '../../../engines/native/manyLogs.ts';
 import { observeCluster } from '../../../engines/native/observe/clusterState.ts';

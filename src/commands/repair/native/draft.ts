@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import { type Chain, findSegment } from '../../../core/chain.ts';
 import { type Frozen, logIdSchema, logletIdSchema, serverIdSchema } from '../../../core/codec/common.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
@@ -14,11 +13,12 @@ import {
 import { barred, isUsable, runChecks } from '../../../core/findings/native/findings.ts';
 import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/findings/native/redundancy.ts';
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
-import { liveMembers } from '../../../core/reconstruct/candidates.ts';
-import type { LogletInfo } from '../../../core/reconstruct/logletInfo.ts';
-import type { CopyRepair, NewCopy, SegmentRepair } from '../../../core/repair.ts';
-import { damagedDescriptorSchema, logRepairSchema, repairStepSchema } from '../../../core/repair.ts';
-import { copiesOf } from '../../../core/stripes.ts';
+import { type Chain, findSegment } from '../../../core/native/chain.ts';
+import { liveMembers } from '../../../core/native/reconstruct/candidates.ts';
+import type { LogletInfo } from '../../../core/native/reconstruct/logletInfo.ts';
+import type { CopyRepair, NewCopy, SegmentRepair } from '../../../core/native/repair.ts';
+import { damagedDescriptorSchema, logRepairSchema, repairStepSchema } from '../../../core/native/repair.ts';
+import { copiesOf } from '../../../core/native/stripes.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 
 /** `repair`: restores all copies of the ended segments. */

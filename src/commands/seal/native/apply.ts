@@ -1,5 +1,5 @@
 import { hasConsent } from '../../../core/consent.ts';
-import { type SealStep, sealStepSchema } from '../../../core/seal.ts';
+import { type SealStep, sealStepSchema } from '../../../core/native/seal.ts';
 import {
   assertLossRemains,
   completeTail,

@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import { endOfSegment } from '../../../core/chain.ts';
 import {
   type Frozen,
   logIdSchema,
@@ -10,14 +9,9 @@ import {
 import { largest, smallest } from '../../../core/compare.ts';
 import { planConsents, type Risk } from '../../../core/consent.ts';
 import { describeRule } from '../../../core/durability.ts';
-import { logServerRules } from '../../../core/ensemble.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
-import {
-  isSealQuorum,
-  lossesUntilUnsealable,
-  quorumSystem,
-  setsThatWouldSeal,
-} from '../../../core/quorum.ts';
+import { endOfSegment } from '../../../core/native/chain.ts';
+import { logServerRules } from '../../../core/native/ensemble.ts';
 import {
   findGaps,
   type Gap,
@@ -25,7 +19,7 @@ import {
   logletSealSchema,
   peerTail,
   type SealState,
-} from '../../../core/seal.ts';
+} from '../../../core/native/seal.ts';
 import {
   committedLowerBound,
   contradictionText,
@@ -36,7 +30,13 @@ import {
   type TailAnswer,
   tailAcceptingLoss,
   tailAnswer,
-} from '../../../core/tail.ts';
+} from '../../../core/native/tail.ts';
+import {
+  isSealQuorum,
+  lossesUntilUnsealable,
+  quorumSystem,
+  setsThatWouldSeal,
+} from '../../../core/quorum.ts';
 import { anyOfText, listOf } from '../../../core/text.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 

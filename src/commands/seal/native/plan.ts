@@ -2,7 +2,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
-import type { SealStep } from '../../../core/seal.ts';
+import type { SealStep } from '../../../core/native/seal.ts';
 import { anyOfText } from '../../../core/text.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { planner } from '../../../plans/steps.ts';

@@ -1,6 +1,6 @@
 import { describeDurability } from '../../../core/durability.ts';
-import { settleText } from '../../../core/reconstruct/text.ts';
-import { type Gap, placeText, type SealStep } from '../../../core/seal.ts';
+import { settleText } from '../../../core/native/reconstruct/text.ts';
+import { type Gap, placeText, type SealStep } from '../../../core/native/seal.ts';
 import { inflect, listOf, names } from '../../../core/text.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import type { SealPlan } from './draft.ts';

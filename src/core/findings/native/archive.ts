@@ -1,7 +1,7 @@
 import type { Span } from '../../archive.ts';
 import { largest, omitUndefined } from '../../compare.ts';
 import type { LogletId } from '../../ids.ts';
-import type { IncompleteMoment } from '../../incompleteMoment.ts';
+import type { IncompleteMoment } from '../../native/incompleteMoment.ts';
 import { MAX_LAG_MS } from '../../restate/restore/archiveReport.ts';
 import { durationText, momentText } from '../../text.ts';
 import type { Assessment } from '../assessment.ts';

@@ -1,10 +1,10 @@
 import { type Location, type NodesetMember, zoneOf } from '../../durability.ts';
 import type { Copy } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
-import { isEnsemble } from '../../logletKinds.ts';
-import { isRefillable } from '../../logletState.ts';
-import { liveCopies } from '../../reconstruct/candidates.ts';
-import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
+import { isEnsemble } from '../../native/logletKinds.ts';
+import { isRefillable } from '../../native/logletState.ts';
+import { liveCopies } from '../../native/reconstruct/candidates.ts';
+import type { LogletInfo } from '../../native/reconstruct/logletInfo.ts';
 import type { ClusterState, LogState } from './clusterState.ts';
 
 /** Returns the servers that can take a copy now: they are in service, are fenced, and hold no copy yet. */

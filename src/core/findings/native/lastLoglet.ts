@@ -1,12 +1,12 @@
 import { smallest } from '../../compare.ts';
-import type { Descriptor } from '../../descriptor.ts';
 import type { Durability } from '../../durability.ts';
 import { type Copy, isRunningUnseen, type ObservedServer } from '../../evidence.ts';
 import type { Position, ServerId } from '../../ids.ts';
+import type { Descriptor } from '../../native/descriptor.ts';
+import { liveMembers } from '../../native/reconstruct/candidates.ts';
+import { highestCommitted, type LogletInfo } from '../../native/reconstruct/logletInfo.ts';
+import { committedLowerBound, tailAnswers } from '../../native/tail.ts';
 import { containsCommitQuorum, quorumSystem, type Voter } from '../../quorum.ts';
-import { liveMembers } from '../../reconstruct/candidates.ts';
-import { highestCommitted, type LogletInfo } from '../../reconstruct/logletInfo.ts';
-import { committedLowerBound, tailAnswers } from '../../tail.ts';
 import { type Margin, marginIn, NOT_EXAMINED } from '../margin.ts';
 import { judgePaths, listPaths, type Path, type Paths, type PeerReport, withoutTargets } from './paths.ts';
 

@@ -1,17 +1,17 @@
-import { type Chain, registerState } from '../../chain.ts';
 import { largest } from '../../compare.ts';
 import type { ChainEvidence, Observation, ObservedServer } from '../../evidence.ts';
+import { type Chain, registerState } from '../../native/chain.ts';
 import {
   compareGenerations,
   describeGeneration,
   greatestGeneration,
   sameGeneration,
-} from '../../generation.ts';
-import type { LogletState } from '../../logletState.ts';
-import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
-import type { Reconstruction } from '../../reconstruct/reconstruct.ts';
-import { listTrims } from '../../reconstruct/trim.ts';
-import { isTrimmedAhead } from '../../siblingCheck.ts';
+} from '../../native/generation.ts';
+import type { LogletState } from '../../native/logletState.ts';
+import type { LogletInfo } from '../../native/reconstruct/logletInfo.ts';
+import type { Reconstruction } from '../../native/reconstruct/reconstruct.ts';
+import { listTrims } from '../../native/reconstruct/trim.ts';
+import { isTrimmedAhead } from '../../native/siblingCheck.ts';
 
 interface OutdatedRegister {
   /**

@@ -1,7 +1,7 @@
 import type { AccessFailure } from '../../evidence.ts';
 import type { ServerId } from '../../ids.ts';
-import { isHosted } from '../../logletKinds.ts';
-import type { LogletInfo } from '../../reconstruct/logletInfo.ts';
+import { isHosted } from '../../native/logletKinds.ts';
+import type { LogletInfo } from '../../native/reconstruct/logletInfo.ts';
 
 /** Why one server cannot store entries on another. */
 export type PathProblem = 'no address' | 'unreachable' | 'denied' | 'timeout' | 'other server';

@@ -1,16 +1,16 @@
 import { type Span, within, without } from '../../archive.ts';
-import { type Chain, findSegment } from '../../chain.ts';
 import { largest, smallest, sumBy } from '../../compare.ts';
-import type { LogletKind } from '../../descriptor.ts';
 import type { NodesetMember } from '../../durability.ts';
-import { isOnEnsemble } from '../../ensemble.ts';
 import type { Copy } from '../../evidence.ts';
 import type { Position, ServerId } from '../../ids.ts';
 import { LIMITS } from '../../limits.ts';
-import { isHosted } from '../../logletKinds.ts';
-import { type CloseRecord, isRefillable, toCloseRecord } from '../../logletState.ts';
-import { isActiveOnQuorum, liveCopies, liveMembers } from '../../reconstruct/candidates.ts';
-import { findKind, isMemberStore, type LogletInfo } from '../../reconstruct/logletInfo.ts';
+import { type Chain, findSegment } from '../../native/chain.ts';
+import type { LogletKind } from '../../native/descriptor.ts';
+import { isOnEnsemble } from '../../native/ensemble.ts';
+import { isHosted } from '../../native/logletKinds.ts';
+import { type CloseRecord, isRefillable, toCloseRecord } from '../../native/logletState.ts';
+import { isActiveOnQuorum, liveCopies, liveMembers } from '../../native/reconstruct/candidates.ts';
+import { findKind, isMemberStore, type LogletInfo } from '../../native/reconstruct/logletInfo.ts';
 import {
   copiesOffEnsemble,
   givenTail,
@@ -20,8 +20,8 @@ import {
   splitByStripe,
   toLaterCopy,
   uncovered,
-} from '../../reconstruct/segments.ts';
-import { ownPart, ownSpans } from '../../stripes.ts';
+} from '../../native/reconstruct/segments.ts';
+import { ownPart, ownSpans } from '../../native/stripes.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
 import { byServer, candidates, copiesHeld, located, locationOf, place } from './copyPlacement.ts';
 

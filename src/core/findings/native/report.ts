@@ -1,13 +1,13 @@
 import { without } from '../../archive.ts';
-import { versionsBehind } from '../../chain.ts';
 import { ascending } from '../../compare.ts';
 import { describeDurability } from '../../durability.ts';
 import { isRunningUnseen } from '../../evidence.ts';
 import type { Interval, LogId, LogletId, Position, ServerId } from '../../ids.ts';
+import { versionsBehind } from '../../native/chain.ts';
+import type { Loss } from '../../native/reconstruct/loss.ts';
+import { chainsOf } from '../../native/reconstruct/order.ts';
+import { isPermanent, joined, type SegmentVerdict } from '../../native/reconstruct/segments.ts';
 import { secondsSince } from '../../quantities.ts';
-import type { Loss } from '../../reconstruct/loss.ts';
-import { chainsOf } from '../../reconstruct/order.ts';
-import { isPermanent, joined, type SegmentVerdict } from '../../reconstruct/segments.ts';
 import type { AssessedLog, Assessment } from '../assessment.ts';
 import { groupByCause, reportFinding } from '../causes.ts';
 import { type Finding, hasProblem } from '../finding.ts';

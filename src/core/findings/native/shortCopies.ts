@@ -1,8 +1,8 @@
 import { largest } from '../../compare.ts';
 import type { Copy } from '../../evidence.ts';
 import type { Position, ServerId } from '../../ids.ts';
-import { uncovered } from '../../reconstruct/segments.ts';
-import { copiesOf } from '../../stripes.ts';
+import { uncovered } from '../../native/reconstruct/segments.ts';
+import { copiesOf } from '../../native/stripes.ts';
 import type { LastLoglet } from './lastLoglet.ts';
 
 /** An open copy of a last loglet that ends below a position that was acknowledged. */

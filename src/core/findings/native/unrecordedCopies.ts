@@ -1,10 +1,10 @@
 import { type Span, union, without } from '../../archive.ts';
-import { findSegment } from '../../chain.ts';
 import { largest } from '../../compare.ts';
 import type { Copy } from '../../evidence.ts';
 import type { LogletId } from '../../ids.ts';
-import { splitByStripe, uncovered } from '../../reconstruct/segments.ts';
-import { ownPart } from '../../stripes.ts';
+import { findSegment } from '../../native/chain.ts';
+import { splitByStripe, uncovered } from '../../native/reconstruct/segments.ts';
+import { ownPart } from '../../native/stripes.ts';
 import { findLoglet, type LogState } from './clusterState.ts';
 
 export interface UnrecordedEntries {

@@ -1,4 +1,4 @@
-import type { Room } from '../../../core/logletState.ts';
+import type { Room } from '../../../core/native/logletState.ts';
 import type { History } from '../../../core/restate/restore/history.ts';
 import type { FittedRates } from '../../../core/restate/restore/restoreTime.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import type { MemberConfig } from '../../../config/members.ts';
-import type { Chain } from '../../../core/chain.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import type { EtcdGateway } from '../../../log/metastore/etcd/gateway.ts';

@@ -1,4 +1,8 @@
 import { type Span, spanAt, union, within, without } from '../../../core/archive.ts';
+import { largest, smallest } from '../../../core/compare.ts';
+import { ignorePortError } from '../../../core/errors.ts';
+import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
+import { LIMITS } from '../../../core/limits.ts';
 import {
   type Chain,
   type Entry,
@@ -6,12 +10,8 @@ import {
   findSegment,
   lastSegment,
   type Segment,
-} from '../../../core/chain.ts';
-import { largest, smallest } from '../../../core/compare.ts';
-import { ignorePortError } from '../../../core/errors.ts';
-import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
-import { LIMITS } from '../../../core/limits.ts';
-import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
+} from '../../../core/native/chain.ts';
+import { LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import type { Servers } from '../../../log/loglets/stores.ts';
 import type { Run } from '../../../repository/native/moments/format.ts';

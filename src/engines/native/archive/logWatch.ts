@@ -1,8 +1,8 @@
-import { lastSegment, registerState } from '../../../core/chain.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
 import { listLoglets } from '../../../core/evidence.ts';
-import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { lastSegment, registerState } from '../../../core/native/chain.ts';
+import { sameGeneration } from '../../../core/native/generation.ts';
 import { logsText } from '../../../core/text.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
 import { readOrigin } from '../../../repository/native/lineage/origins.ts';

@@ -1,6 +1,6 @@
 import { largest } from '../../../core/compare.ts';
-import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
+import { sameGeneration } from '../../../core/native/generation.ts';
 import type { Moment, MomentLog } from '../../../repository/native/moments/moment.ts';
 import { LONGEST_PAUSE_MS, pauseAll } from '../backup/moment.ts';
 import type { Cluster } from '../cluster.ts';

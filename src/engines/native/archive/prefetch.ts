@@ -1,8 +1,8 @@
 import type { Span } from '../../../core/archive.ts';
-import type { Segment } from '../../../core/chain.ts';
 import { grouped } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import { separateStripes } from '../../../core/stripes.ts';
+import type { Segment } from '../../../core/native/chain.ts';
+import { separateStripes } from '../../../core/native/stripes.ts';
 import type { Servers } from '../../../log/loglets/stores.ts';
 import type { LogletRange, LogServer } from '../../../log/logServer.ts';
 import { withMethods } from '../../../system/ports.ts';

@@ -1,9 +1,9 @@
-import { endOfSegment, type Segment } from '../../../core/chain.ts';
 import { grouped, largest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
+import { endOfSegment, type Segment } from '../../../core/native/chain.ts';
+import { committedLowerBound, inferTailWithoutSeal } from '../../../core/native/tail.ts';
 import { containsCommitQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { committedLowerBound, inferTailWithoutSeal } from '../../../core/tail.ts';
 import type { Servers } from '../../../log/loglets/stores.ts';
 import type { CopyTail, LogServer, Tails } from '../../../log/logServer.ts';
 import { toCopyTail } from '../../../log/server/tails.ts';

@@ -1,7 +1,7 @@
 import { z } from 'zod';
-import { type Chain, type RegisterState, registerState } from '../../../core/chain.ts';
 import { DrError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { type Chain, type RegisterState, registerState } from '../../../core/native/chain.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { BackedUpCluster } from '../cluster.ts';
 import { eachLog } from '../manyLogs.ts';

@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { type DataObject, type Span, union, without } from '../../../core/archive.ts';
-import type { Chain, Segment } from '../../../core/chain.ts';
 import { positionSchema } from '../../../core/codec/common.ts';
 import { grouped } from '../../../core/compare.ts';
 import { DrError, messageOf } from '../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
+import type { Chain, Segment } from '../../../core/native/chain.ts';
 import { plural } from '../../../core/text.ts';
 import { describeReplies } from '../../../log/askAll.ts';
 import type { SegmentRef } from '../../../repository/native/data/format.ts';

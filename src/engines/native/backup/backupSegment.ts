@@ -1,8 +1,8 @@
 import { coverageOf, type DataObject, type Span, without } from '../../../core/archive.ts';
-import type { Chain, Entry, Segment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
-import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
-import { MERGE_LIMITS, MergePlanner } from '../../../core/merging.ts';
+import type { Chain, Entry, Segment } from '../../../core/native/chain.ts';
+import { LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
+import { MERGE_LIMITS, MergePlanner } from '../../../core/native/merging.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { DataObjectBuilder, entryBytes } from '../../../repository/native/data/dataObject.ts';
 import type { MergeOutcome } from '../../../repository/native/data/merge.ts';

@@ -1,9 +1,9 @@
 import { type Span, within, without } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, findSegment } from '../../../core/chain.ts';
 import { grouped, largest, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import { type LogId, MAX_POSITION, type Position } from '../../../core/ids.ts';
-import { findPointDoubt } from '../../../core/restorePoint.ts';
+import { type Chain, endOfSegment, findSegment } from '../../../core/native/chain.ts';
+import { findPointDoubt } from '../../../core/native/restorePoint.ts';
 import { listOf, logsText, ranges } from '../../../core/text.ts';
 import { objectsIn } from '../../../repository/native/data/format.ts';
 import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';

@@ -4,7 +4,7 @@ import { DrError } from '../../../core/errors.ts';
 import { listLoglets, type Observation } from '../../../core/evidence.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import { describeLogGaps } from '../../../core/restorePoint.ts';
+import { describeLogGaps } from '../../../core/native/restorePoint.ts';
 import { logsText } from '../../../core/text.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
 import { findListedAt, withoutCatalogue } from '../../../repository/native/catalogue/store.ts';

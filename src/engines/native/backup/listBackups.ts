@@ -1,7 +1,7 @@
-import { diffChains } from '../../../core/chainDiff.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { diffChains } from '../../../core/native/chainDiff.ts';
 import { listOrigins, type Origin } from '../../../repository/native/lineage/origins.ts';
 import { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';

@@ -1,7 +1,7 @@
-import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/chain.ts';
 import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { findCut, listSuccessors, type StateAfter } from '../../../core/restorePoint.ts';
+import { type Chain, endOfSegment, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { findCut, listSuccessors, type StateAfter } from '../../../core/native/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
 import { askAll, valuesIn } from '../../../log/askAll.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';

@@ -1,7 +1,7 @@
 import { coverageOf, type Span, within, without } from '../../../core/archive.ts';
-import type { Segment } from '../../../core/chain.ts';
 import { ascending } from '../../../core/compare.ts';
 import type { LogId } from '../../../core/ids.ts';
+import type { Segment } from '../../../core/native/chain.ts';
 import type { DataPage } from '../../../repository/native/catalogue/format.ts';
 import { listData } from '../../../repository/native/catalogue/listData.ts';
 import {

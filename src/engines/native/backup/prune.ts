@@ -1,8 +1,8 @@
-import type { Chain } from '../../../core/chain.ts';
 import { omitUndefined, smallest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { PeriodPrune } from '../../../repository/native/moments/prune.ts';

@@ -1,8 +1,8 @@
 import { coverageOf, type DataObject } from '../../../core/archive.ts';
-import { type Chain, findSegment } from '../../../core/chain.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
-import { findSuperseded } from '../../../core/merging.ts';
+import { type Chain, findSegment } from '../../../core/native/chain.ts';
+import { findSuperseded } from '../../../core/native/merging.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { DataPage } from '../../../repository/native/catalogue/format.ts';

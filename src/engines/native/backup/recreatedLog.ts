@@ -1,6 +1,6 @@
-import { type Chain, findSegment, registerState } from '../../../core/chain.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
+import { type Chain, findSegment, registerState } from '../../../core/native/chain.ts';
 import { logsText } from '../../../core/text.ts';
 import type { Cluster } from '../cluster.ts';
 import { eachLog } from '../manyLogs.ts';

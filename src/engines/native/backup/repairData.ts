@@ -1,6 +1,6 @@
 import { coverageOf, type DataObject, within } from '../../../core/archive.ts';
-import type { Entry } from '../../../core/chain.ts';
-import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import { type Chain, findSegment, type Segment } from '../../../core/native/chain.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';

@@ -1,10 +1,16 @@
 import { z } from 'zod';
-import { type Chain, chainDigest, registerState, type Segment, versionsBehind } from '../../../core/chain.ts';
 import { generationSchema, positionSchema, spanSchema } from '../../../core/codec/common.ts';
-import { descriptorDigest, isDescribedBy } from '../../../core/descriptor.ts';
 import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
+import {
+  type Chain,
+  chainDigest,
+  registerState,
+  type Segment,
+  versionsBehind,
+} from '../../../core/native/chain.ts';
+import { descriptorDigest, isDescribedBy } from '../../../core/native/descriptor.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
 import { plural, ranges } from '../../../core/text.ts';
 import { valuesIn } from '../../../log/askAll.ts';
 import { askStates } from '../../../log/loglets/stores.ts';

@@ -1,8 +1,13 @@
-import { type Chain, type RegisterState, registerState, rewrittenSegments } from '../../../core/chain.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
-import { type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { MAX_POSITION } from '../../../core/ids.ts';
+import {
+  type Chain,
+  type RegisterState,
+  registerState,
+  rewrittenSegments,
+} from '../../../core/native/chain.ts';
+import { type Generation, sameGeneration } from '../../../core/native/generation.ts';
 import type { NamedData } from '../../../repository/native/data/format.ts';
 import { isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';

@@ -1,9 +1,9 @@
-import { type Chain, chainDigest, extendChain, type Segment } from '../../../core/chain.ts';
 import { chunked, grouped } from '../../../core/compare.ts';
-import { type Descriptor, descriptorDigest, toSegment } from '../../../core/descriptor.ts';
 import { isPortError } from '../../../core/errors.ts';
-import { sameGeneration } from '../../../core/generation.ts';
 import type { LogletId, ServerId } from '../../../core/ids.ts';
+import { type Chain, chainDigest, extendChain, type Segment } from '../../../core/native/chain.ts';
+import { type Descriptor, descriptorDigest, toSegment } from '../../../core/native/descriptor.ts';
+import { sameGeneration } from '../../../core/native/generation.ts';
 import { askEach, valuesIn } from '../../../log/askAll.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';

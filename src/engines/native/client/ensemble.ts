@@ -1,5 +1,5 @@
 import type { Config, EnsembleConfig } from '../../../config/config.ts';
-import { ENSEMBLE_LOCATION } from '../../../core/ensemble.ts';
+import { ENSEMBLE_LOCATION } from '../../../core/native/ensemble.ts';
 import { ZooKeeperStore } from '../../../log/loglets/zookeeper/zooKeeperStore.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';

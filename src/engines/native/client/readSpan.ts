@@ -1,8 +1,8 @@
 import type { Span } from '../../../core/archive.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { smallest, sumBy } from '../../../core/compare.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import type { Reply } from '../../../log/askAll.ts';
 import type { Loglet } from '../../../log/loglets/loglet.ts';
 import { CHUNK_BYTES, type LogletRead } from '../../../log/loglets/readCopy.ts';

@@ -1,6 +1,6 @@
 import type { Config } from '../../../config/config.ts';
-import type { SnapshotPolicy } from '../../../core/chain.ts';
 import { reasonOf } from '../../../core/errors.ts';
+import type { SnapshotPolicy } from '../../../core/native/chain.ts';
 import { MissingKey, NoAccess } from '../../../repository/optionalAccess.ts';
 import type { Reporter } from '../../../system/ports.ts';
 

@@ -1,8 +1,8 @@
-import type { Entry } from '../../../core/chain.ts';
-import type { Generation } from '../../../core/generation.ts';
 import type { LogletId, ServerId } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { LogletState } from '../../../core/logletState.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { Generation } from '../../../core/native/generation.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
 import { askAll, type Reply } from '../../../log/askAll.ts';
 import { stopIfFenced } from '../../../log/loglets/stores.ts';
 import type { LogServer } from '../../../log/logServer.ts';

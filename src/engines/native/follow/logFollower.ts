@@ -1,6 +1,12 @@
-import { type Chain, chainDigest, identityOf, registerState, versionsBehind } from '../../../core/chain.ts';
 import { attempt, causeOf, DrError, ignoreDrError, isPortError } from '../../../core/errors.ts';
-import { compareMoments, describeGeneration } from '../../../core/generation.ts';
+import {
+  type Chain,
+  chainDigest,
+  identityOf,
+  registerState,
+  versionsBehind,
+} from '../../../core/native/chain.ts';
+import { compareMoments, describeGeneration } from '../../../core/native/generation.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';

@@ -1,6 +1,6 @@
-import type { Chain } from '../../../core/chain.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import type { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { hideObjects } from '../../../repository/checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../../repository/checks/problem.ts';

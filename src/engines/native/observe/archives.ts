@@ -1,9 +1,9 @@
 import { without } from '../../../core/archive.ts';
-import type { Segment } from '../../../core/chain.ts';
 import { isFailure, reasonOf } from '../../../core/errors.ts';
 import type { ChainEvidence, Observation, ObservedArchive } from '../../../core/evidence.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
+import type { Segment } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { withoutCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';

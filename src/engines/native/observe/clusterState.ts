@@ -1,4 +1,3 @@
-import { lastSegment } from '../../../core/chain.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { AccessFailure, Observation } from '../../../core/evidence.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
@@ -12,7 +11,8 @@ import {
 import { runChecks } from '../../../core/findings/native/findings.ts';
 import type { LastLoglet } from '../../../core/findings/native/lastLoglet.ts';
 import type { LogId, LogletId, Position, StoreId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
+import { lastSegment } from '../../../core/native/chain.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
 import { askAll } from '../../../log/askAll.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';

@@ -1,12 +1,12 @@
 import { coverageOf, type DataObject, type DisplacedEntries, type Span } from '../../../core/archive.ts';
-import { type Chain, type Entry, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest, smallest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
-import { isEnsemble, LOGLET_TRAITS } from '../../../core/logletKinds.ts';
-import { backedUpOf } from '../../../core/reconstruct/beyondEnd.ts';
-import { findRolledBackTail, tailAnswers } from '../../../core/tail.ts';
+import { type Chain, type Entry, endOfSegment, type Segment } from '../../../core/native/chain.ts';
+import { isEnsemble, LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
+import { backedUpOf } from '../../../core/native/reconstruct/beyondEnd.ts';
+import { findRolledBackTail, tailAnswers } from '../../../core/native/tail.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import { isRestoredLoglet } from '../../../repository/native/resolve/restoredLoglets.ts';

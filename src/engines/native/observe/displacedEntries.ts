@@ -1,10 +1,10 @@
 import { coverageOf, type DataObject, type DisplacedEntries, type Span } from '../../../core/archive.ts';
-import { endOfSegment, findSegment } from '../../../core/chain.ts';
 import { exportedLine } from '../../../core/codec/exportedEntry.ts';
 import { largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
-import type { Holding } from '../../../core/reconstruct/holdings.ts';
+import { endOfSegment, findSegment } from '../../../core/native/chain.ts';
+import type { Holding } from '../../../core/native/reconstruct/holdings.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { Cluster } from '../cluster.ts';
 import { compareWithBackup, type Difference } from './compareBackup.ts';

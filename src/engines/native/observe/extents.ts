@@ -1,9 +1,9 @@
 import type { Span } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest, least } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Interval, Position } from '../../../core/ids.ts';
-import { inferTailWithoutSeal, tailAnswers } from '../../../core/tail.ts';
+import { type Chain, endOfSegment, type Segment } from '../../../core/native/chain.ts';
+import { inferTailWithoutSeal, tailAnswers } from '../../../core/native/tail.ts';
 import { describeReplies } from '../../../log/askAll.ts';
 import { commitBound, showsActive } from '../../../log/client/finality.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';

@@ -1,6 +1,6 @@
 import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
 import type { ServerAnswer } from '../../../core/evidence.ts';
-import type { ServerStatus } from '../../../core/logletState.ts';
+import type { ServerStatus } from '../../../core/native/logletState.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
 import { listFormerIds } from '../../../repository/native/lineage/origins.ts';
 import type { Cluster } from '../cluster.ts';

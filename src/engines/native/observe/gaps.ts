@@ -1,9 +1,9 @@
 import { type Span, union, within, without } from '../../../core/archive.ts';
-import { type Chain, endOfSegment, type Segment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
-import { givenTail } from '../../../core/reconstruct/segments.ts';
-import { ownPart, storedStripes } from '../../../core/stripes.ts';
+import { type Chain, endOfSegment, type Segment } from '../../../core/native/chain.ts';
+import { givenTail } from '../../../core/native/reconstruct/segments.ts';
+import { ownPart, storedStripes } from '../../../core/native/stripes.ts';
 import { valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { askStates } from '../../../log/loglets/stores.ts';

@@ -1,11 +1,11 @@
-import type { Entry } from '../../../core/chain.ts';
 import { exportedLine } from '../../../core/codec/exportedEntry.ts';
 import { attempt, causeOf, DrError, isPortError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
-import { givenUpIn, type Holding, listHoldings } from '../../../core/reconstruct/holdings.ts';
-import { findTrimmedOverruns } from '../../../core/reconstruct/overrun.ts';
-import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import { NO_CONSENT } from '../../../core/native/reconstruct/consent.ts';
+import { givenUpIn, type Holding, listHoldings } from '../../../core/native/reconstruct/holdings.ts';
+import { findTrimmedOverruns } from '../../../core/native/reconstruct/overrun.ts';
+import { reconstructLog } from '../../../core/native/reconstruct/reconstruct.ts';
 import type { Reply } from '../../../log/askAll.ts';
 import { readCopy, readStripes, type Sources } from '../../../log/loglets/readCopy.ts';
 import type { LogServer, StoppedServer } from '../../../log/logServer.ts';

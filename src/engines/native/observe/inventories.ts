@@ -1,4 +1,3 @@
-import { descriptorDigest } from '../../../core/descriptor.ts';
 import { attempt, isPortError, RepositoryFull, reasonOf } from '../../../core/errors.ts';
 import type {
   ChainEvidence,
@@ -7,7 +6,8 @@ import type {
   ServerAnswer,
 } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, ServerId } from '../../../core/ids.ts';
-import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from '../../../core/logletState.ts';
+import { descriptorDigest } from '../../../core/native/descriptor.ts';
+import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from '../../../core/native/logletState.ts';
 import type { InventoryItem, LogServer } from '../../../log/logServer.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';

@@ -1,10 +1,10 @@
 import { union } from '../../../core/archive.ts';
-import { type Chain, findSegment, lastSegment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import { attempt, isPortError, reasonOf } from '../../../core/errors.ts';
 import type { ChainEvidence, Observation } from '../../../core/evidence.ts';
-import { sameGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import { type Chain, findSegment, lastSegment } from '../../../core/native/chain.ts';
+import { sameGeneration } from '../../../core/native/generation.ts';
 import { viewWithBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import { documentRefs } from '../../../repository/native/snapshots/read.ts';
 import type { BackedUpCluster, Cluster } from '../cluster.ts';

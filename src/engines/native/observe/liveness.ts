@@ -1,8 +1,8 @@
-import type { Segment } from '../../../core/chain.ts';
-import { EnsembleSplit } from '../../../core/ensemble.ts';
 import { DrError, messageOf, refusal } from '../../../core/errors.ts';
 import type { Observation, Sighting } from '../../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
+import type { Segment } from '../../../core/native/chain.ts';
+import { EnsembleSplit } from '../../../core/native/ensemble.ts';
 import { listed } from '../../../core/text.ts';
 import { askEach, askStatus, valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';

@@ -1,4 +1,3 @@
-import type { Chain } from '../../../core/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import {
   attempt,
@@ -10,7 +9,8 @@ import {
 } from '../../../core/errors.ts';
 import type { ChainEvidence, Observation, RejectedEvidence, ServerAnswer } from '../../../core/evidence.ts';
 import type { LogId, LogletId, ServerId } from '../../../core/ids.ts';
-import { listServers } from '../../../core/knownServers.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { listServers } from '../../../core/native/knownServers.ts';
 import { assertOurs } from '../../../log/client/createLog.ts';
 import type { InventoryItem, LogServer } from '../../../log/logServer.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';

@@ -1,9 +1,9 @@
 import type { Config } from '../../../config/config.ts';
 import { listZooKeeperMembers } from '../../../config/zookeeperMetaStore.ts';
-import type { Chain } from '../../../core/chain.ts';
 import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import { incarnation, storeId } from '../../../core/ids.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import type { PlacedMember } from '../../../core/placement/members.ts';
 import type { KnownChain } from '../../../core/placement/report.ts';
 import type { PlacedLoglet, PlacedServer } from '../../../core/placement/tolerance.ts';

@@ -1,8 +1,8 @@
-import type { Chain } from '../../../core/chain.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
 import { isPortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
 import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';

@@ -1,7 +1,7 @@
-import type { Chain } from '../../../core/chain.ts';
-import { type Descriptor, isStandIn } from '../../../core/descriptor.ts';
 import { isFailure, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { type Descriptor, isStandIn } from '../../../core/native/descriptor.ts';
 import { isTooOld } from '../../../log/http/versionCheck.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';

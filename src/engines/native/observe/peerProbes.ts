@@ -3,7 +3,7 @@ import type { ClusterState } from '../../../core/findings/native/clusterState.ts
 import { pathsToProbe } from '../../../core/findings/native/lastLoglet.ts';
 import type { PathProblem, PeerReport } from '../../../core/findings/native/paths.ts';
 import type { ServerId } from '../../../core/ids.ts';
-import type { ServerStatus } from '../../../core/logletState.ts';
+import type { ServerStatus } from '../../../core/native/logletState.ts';
 import type { LogServer, ProbedPeer } from '../../../log/logServer.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { Cluster } from '../cluster.ts';

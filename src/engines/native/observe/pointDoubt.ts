@@ -1,4 +1,4 @@
-import { findPointDoubt } from '../../../core/restorePoint.ts';
+import { findPointDoubt } from '../../../core/native/restorePoint.ts';
 import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { asSnapshot, findDocument } from '../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../repository/repository.ts';

@@ -1,5 +1,4 @@
 import type { Span } from '../../../core/archive.ts';
-import type { Chain } from '../../../core/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { Finding } from '../../../core/findings/finding.ts';
 import type { ClusterState, LogState } from '../../../core/findings/native/clusterState.ts';
@@ -12,6 +11,7 @@ import {
   type ShortCopy,
 } from '../../../core/findings/native/shortCopies.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
 import { readCopy } from '../../../log/loglets/readCopy.ts';
 import { askStates } from '../../../log/loglets/stores.ts';

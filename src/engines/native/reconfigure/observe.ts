@@ -1,11 +1,11 @@
-import { type Chain, lastSegment } from '../../../core/chain.ts';
 import { largest } from '../../../core/compare.ts';
 import type { Durability } from '../../../core/durability.ts';
 import { DrError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
-import { isHosted } from '../../../core/logletKinds.ts';
-import { assertRoom } from '../../../core/registerSize.ts';
-import { findRolledBackTail, foreseenAtSeal, inferTail, tailAnswers } from '../../../core/tail.ts';
+import { type Chain, lastSegment } from '../../../core/native/chain.ts';
+import { isHosted } from '../../../core/native/logletKinds.ts';
+import { assertRoom } from '../../../core/native/registerSize.ts';
+import { findRolledBackTail, foreseenAtSeal, inferTail, tailAnswers } from '../../../core/native/tail.ts';
 import {
   chooseSuccessor,
   probeServers,

@@ -1,13 +1,13 @@
 import { z } from 'zod';
-import type { Segment } from '../../../core/chain.ts';
 import {
   durabilitySchema,
   type Frozen,
   logletKindSchema,
   nodesetSchema,
 } from '../../../core/codec/common.ts';
-import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
-import { nodesetText } from '../../../core/reconstruct/text.ts';
+import type { Segment } from '../../../core/native/chain.ts';
+import { LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
+import { nodesetText } from '../../../core/native/reconstruct/text.ts';
 import { names, plural } from '../../../core/text.ts';
 
 /** The kind and the stores of a loglet, as plans and results show it. */

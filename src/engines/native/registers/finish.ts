@@ -1,5 +1,5 @@
-import { type Chain, chainProblems, lastSegment } from '../../../core/chain.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
+import { type Chain, chainProblems, lastSegment } from '../../../core/native/chain.ts';
 import { showsUnsealed } from '../../../log/client/finality.ts';
 import { replaceChain } from '../../../log/client/reconfigure/install.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';

@@ -1,6 +1,6 @@
 import { DrError, isPortError, messageOf, refusal } from '../../../core/errors.ts';
-import { describeGeneration } from '../../../core/generation.ts';
-import type { LogPlan, Rebuild } from '../../../core/reconstruct/rebuild.ts';
+import { describeGeneration } from '../../../core/native/generation.ts';
+import type { LogPlan, Rebuild } from '../../../core/native/reconstruct/rebuild.ts';
 import { logsText } from '../../../core/text.ts';
 import { askAll, describeReplies } from '../../../log/askAll.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';

@@ -1,18 +1,24 @@
-import { type Chain, chainDigest, identityOf, lastSegment, registerState } from '../../../core/chain.ts';
 import { DrError, ignorePortError } from '../../../core/errors.ts';
-import { compareGenerations, sameGeneration } from '../../../core/generation.ts';
 import type { Position, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
-import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { type Holding, listSides } from '../../../core/reconstruct/holdings.ts';
+import {
+  type Chain,
+  chainDigest,
+  identityOf,
+  lastSegment,
+  registerState,
+} from '../../../core/native/chain.ts';
+import { compareGenerations, sameGeneration } from '../../../core/native/generation.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
+import { type Holding, listSides } from '../../../core/native/reconstruct/holdings.ts';
 import {
   type LogPlan,
   type Rebuild,
   readConsent,
   type WrittenFile,
-} from '../../../core/reconstruct/rebuild.ts';
-import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
-import { contradictionText, inferTail, tailAnswers } from '../../../core/tail.ts';
+} from '../../../core/native/reconstruct/rebuild.ts';
+import { reconstructLog } from '../../../core/native/reconstruct/reconstruct.ts';
+import { contradictionText, inferTail, tailAnswers } from '../../../core/native/tail.ts';
+import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
 import { describeReplies, type Reply, valuesIn } from '../../../log/askAll.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
 import { sealOn } from '../../../log/loglets/stores.ts';

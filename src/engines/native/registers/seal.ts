@@ -1,22 +1,28 @@
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { largest, omitUndefined } from '../../../core/compare.ts';
 import { type Consents, hasConsent } from '../../../core/consent.ts';
-import { toSegment } from '../../../core/descriptor.ts';
-import { canContinue } from '../../../core/ensemble.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import { listLoglets, type Observation } from '../../../core/evidence.ts';
-import { compareGenerations, FIRST_GENERATION, greatestGeneration } from '../../../core/generation.ts';
 import type { LogId, LogletId, Position, ServerId } from '../../../core/ids.ts';
-import { NO_CONSENT } from '../../../core/reconstruct/consent.ts';
-import { reconstructLog } from '../../../core/reconstruct/reconstruct.ts';
-import { findGaps, type LogletSeal, placeText, type SealState, type SealStep } from '../../../core/seal.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { toSegment } from '../../../core/native/descriptor.ts';
+import { canContinue } from '../../../core/native/ensemble.ts';
+import { compareGenerations, FIRST_GENERATION, greatestGeneration } from '../../../core/native/generation.ts';
+import { NO_CONSENT } from '../../../core/native/reconstruct/consent.ts';
+import { reconstructLog } from '../../../core/native/reconstruct/reconstruct.ts';
+import {
+  findGaps,
+  type LogletSeal,
+  placeText,
+  type SealState,
+  type SealStep,
+} from '../../../core/native/seal.ts';
 import {
   endAfterLoss,
   findRolledBackTail,
   inferTail,
   tailAcceptingLoss,
   tailAnswers,
-} from '../../../core/tail.ts';
+} from '../../../core/native/tail.ts';
 import { anyOfText, names } from '../../../core/text.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';

@@ -1,7 +1,7 @@
 import type { ArchiveRef } from '../../../core/archive.ts';
-import { type Chain, extendChain, type Segment } from '../../../core/chain.ts';
-import { toSegment } from '../../../core/descriptor.ts';
 import type { Position } from '../../../core/ids.ts';
+import { type Chain, extendChain, type Segment } from '../../../core/native/chain.ts';
+import { toSegment } from '../../../core/native/descriptor.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import {
   chooseSuccessor,

@@ -1,15 +1,15 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { type DrError, refusal } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import { type IncompleteMoment, offerIncomplete } from '../../../core/incompleteMoment.ts';
+import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
+import { type IncompleteMoment, offerIncomplete } from '../../../core/native/incompleteMoment.ts';
 import {
   chooseHistory,
   type Destination,
   listReplaced,
   listWithSameName,
-} from '../../../core/lineage/history.ts';
-import type { ClusterProgress } from '../../../core/lineage/lineage.ts';
-import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
+} from '../../../core/native/lineage/history.ts';
+import type { ClusterProgress } from '../../../core/native/lineage/lineage.ts';
 import { logsText, plural } from '../../../core/text.ts';
 import type { LaterEntries } from '../../../repository/native/lineage/restores.ts';
 import { findLastCutTime, listGrowth } from '../../../repository/native/lineage/restores.ts';

@@ -1,6 +1,5 @@
 import { ascending, omitUndefined } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
-import { compareGenerations, sameGeneration } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import {
   formatTime,
@@ -10,6 +9,7 @@ import {
   parseTime,
   resolveMoment,
 } from '../../../core/moment.ts';
+import { compareGenerations, sameGeneration } from '../../../core/native/generation.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import {

@@ -1,7 +1,7 @@
 import { grouped, sumBy } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import type { Restore } from '../../../core/lineage/lineage.ts';
 import { formatTime } from '../../../core/moment.ts';
+import type { Restore } from '../../../core/native/lineage/lineage.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Origin } from '../../../repository/native/lineage/origins.ts';
 import { toRestore } from '../../../repository/native/lineage/origins.ts';

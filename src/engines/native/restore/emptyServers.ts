@@ -1,11 +1,11 @@
 import { refusal } from '../../../core/errors.ts';
 import type { ServerAnswer } from '../../../core/evidence.ts';
-import { FIRST_GENERATION } from '../../../core/generation.ts';
 import type { ClusterId, ServerId, StoreId } from '../../../core/ids.ts';
-import { isReplacing } from '../../../core/lineage/lineage.ts';
-import { isEnsemble } from '../../../core/logletKinds.ts';
-import type { ServerStatus } from '../../../core/logletState.ts';
-import type { RestoreStatus } from '../../../core/restoreStatus.ts';
+import { FIRST_GENERATION } from '../../../core/native/generation.ts';
+import { isReplacing } from '../../../core/native/lineage/lineage.ts';
+import { isEnsemble } from '../../../core/native/logletKinds.ts';
+import type { ServerStatus } from '../../../core/native/logletState.ts';
+import type { RestoreStatus } from '../../../core/native/restoreStatus.ts';
 import { askAll, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import { readOrigin } from '../../../repository/native/lineage/origins.ts';

@@ -1,6 +1,6 @@
 import { type ArchiveRef, coverageOfAll, union } from '../../../core/archive.ts';
-import type { Segment } from '../../../core/chain.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
+import type { Segment } from '../../../core/native/chain.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { writeInheritance } from '../../../repository/native/inheritance/record.ts';
 import type { Piece } from '../../../repository/native/resolve/cover.ts';

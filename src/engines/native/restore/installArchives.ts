@@ -1,19 +1,19 @@
 import { coverageOfAll, type Span, union, without } from '../../../core/archive.ts';
 import { canonicalJson, sha256 } from '../../../core/canonical.ts';
+import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
 import {
   type AcceptedLoss,
   type Chain,
   findSegment,
   lastSegment,
   type Segment,
-} from '../../../core/chain.ts';
-import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
-import { type Generation, sameGeneration } from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
+} from '../../../core/native/chain.ts';
+import { type Generation, sameGeneration } from '../../../core/native/generation.ts';
+import { assertRoom, type RegisterLimit } from '../../../core/native/registerSize.ts';
+import type { RestoredSegment } from '../../../core/native/restoredSegment.ts';
+import { findRolledBackTail, tailAcceptingLoss, tailAnswers } from '../../../core/native/tail.ts';
 import { isSealQuorum, quorumSystem } from '../../../core/quorum.ts';
-import { assertRoom, type RegisterLimit } from '../../../core/registerSize.ts';
-import type { RestoredSegment } from '../../../core/restoredSegment.ts';
-import { findRolledBackTail, tailAcceptingLoss, tailAnswers } from '../../../core/tail.ts';
 import type { LogContext } from '../../../log/client/context.ts';
 import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';

@@ -1,13 +1,13 @@
 import { positionsIn, within, without } from '../../../core/archive.ts';
-import { type Chain, findSegment } from '../../../core/chain.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError, usageError } from '../../../core/errors.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
-import type { Holding } from '../../../core/reconstruct/holdings.ts';
-import { describeRestoreAs } from '../../../core/restorePoint.ts';
-import { exportLaterCommand } from '../../../core/restoreState.ts';
+import { type Chain, findSegment } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
+import type { Holding } from '../../../core/native/reconstruct/holdings.ts';
+import { describeRestoreAs } from '../../../core/native/restorePoint.ts';
+import { exportLaterCommand } from '../../../core/native/restoreState.ts';
 import { intervals } from '../../../core/text.ts';
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { dataPrefix, objectOfKey, SET_ASIDE } from '../../../repository/native/data/format.ts';

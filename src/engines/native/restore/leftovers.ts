@@ -1,7 +1,7 @@
-import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError } from '../../../core/errors.ts';
-import { FIRST_GENERATION } from '../../../core/generation.ts';
 import type { LogId, LogletId, ServerId } from '../../../core/ids.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
+import { FIRST_GENERATION } from '../../../core/native/generation.ts';
 import { askAll, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import type { Cluster } from '../cluster.ts';

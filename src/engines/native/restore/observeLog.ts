@@ -1,14 +1,14 @@
 import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
 import { digestOf } from '../../../core/canonical.ts';
-import type { Chain, Entry, Segment } from '../../../core/chain.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { findLoglet, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { endedSegments } from '../../../core/findings/native/redundancy.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
-import { liveCopies } from '../../../core/reconstruct/candidates.ts';
-import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
-import type { RestoredSegment } from '../../../core/restoredSegment.ts';
+import type { Chain, Entry, Segment } from '../../../core/native/chain.ts';
+import { liveCopies } from '../../../core/native/reconstruct/candidates.ts';
+import { uncoveredInAnyStripe } from '../../../core/native/reconstruct/segments.ts';
+import type { RestoredSegment } from '../../../core/native/restoredSegment.ts';
 import { plural } from '../../../core/text.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';

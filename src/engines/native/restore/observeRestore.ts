@@ -2,14 +2,14 @@ import { ignorePortError } from '../../../core/errors.ts';
 import { listLoglets } from '../../../core/evidence.ts';
 import type { LogState } from '../../../core/findings/native/clusterState.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
 import type {
   ObservedLogs,
   RestoreObservation,
   RestoreOrigin,
   RestoreStatus,
-} from '../../../core/restoreStatus.ts';
-import { hasStepsLeft, judgeRestore } from '../../../core/restoreStatus.ts';
+} from '../../../core/native/restoreStatus.ts';
+import { hasStepsLeft, judgeRestore } from '../../../core/native/restoreStatus.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
 import { listRecords, readOrigin } from '../../../repository/native/lineage/origins.ts';
 import type { Repository } from '../../../repository/repository.ts';

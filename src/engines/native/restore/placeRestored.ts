@@ -1,7 +1,7 @@
 import { attempt, isPortError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logletId } from '../../../core/ids.ts';
-import { describeFullDisks } from '../../../core/restorePoint.ts';
+import { describeFullDisks } from '../../../core/native/restorePoint.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { placeFirst } from '../../../log/client/createLog.ts';
 import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';

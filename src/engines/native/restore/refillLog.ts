@@ -1,18 +1,18 @@
 import type { ArchiveRef } from '../../../core/archive.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
-import type { Chain, Entry } from '../../../core/chain.ts';
 import { smallest, sumBy } from '../../../core/compare.ts';
-import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
 import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
-import { compareGenerations, type Generation } from '../../../core/generation.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
+import type { Chain, Entry } from '../../../core/native/chain.ts';
+import { type Descriptor, toSegment } from '../../../core/native/descriptor.ts';
+import { compareGenerations, type Generation } from '../../../core/native/generation.ts';
 import {
   describeFullDisks,
   isRestoredFrom,
   MOST_TRIES,
   nameRenamed,
   restoredLoglet,
-} from '../../../core/restorePoint.ts';
+} from '../../../core/native/restorePoint.ts';
 import { logsText, plural } from '../../../core/text.ts';
 import { agreed, askStatus, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import type { LogContext } from '../../../log/client/context.ts';

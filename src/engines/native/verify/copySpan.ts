@@ -1,10 +1,10 @@
 import { holds, type Span } from '../../../core/archive.ts';
-import { type Entry, findSegment } from '../../../core/chain.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
-import { isOwn, placeholder, storedStripes } from '../../../core/stripes.ts';
+import { type Entry, findSegment } from '../../../core/native/chain.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
+import { isOwn, placeholder, storedStripes } from '../../../core/native/stripes.ts';
 import type { Reply } from '../../../log/askAll.ts';
 import { readArchived } from '../../../log/loglets/archive.ts';
 import { type ReadRequest, readCopy, type Sources } from '../../../log/loglets/readCopy.ts';

@@ -1,8 +1,8 @@
 import type { Span } from '../../../core/archive.ts';
 import { smallest } from '../../../core/compare.ts';
 import type { Position, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
-import type { SegmentRepair } from '../../../core/repair.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
+import type { SegmentRepair } from '../../../core/native/repair.ts';
 import { askStates } from '../../../log/loglets/stores.ts';
 import type { CopyTargets } from '../client/writeCopies.ts';
 import { copySpan, toStripe } from './copySpan.ts';

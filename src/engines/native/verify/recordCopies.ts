@@ -1,11 +1,11 @@
 import { within, without } from '../../../core/archive.ts';
-import { type Chain, findSegment, type Segment } from '../../../core/chain.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { LogletId, ServerId, StoreId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
-import { uncoveredInAnyStripe } from '../../../core/reconstruct/segments.ts';
-import { changesChain, type LogRepair, type SegmentRepair } from '../../../core/repair.ts';
-import { ownSpans } from '../../../core/stripes.ts';
+import { type Chain, findSegment, type Segment } from '../../../core/native/chain.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
+import { uncoveredInAnyStripe } from '../../../core/native/reconstruct/segments.ts';
+import { changesChain, type LogRepair, type SegmentRepair } from '../../../core/native/repair.ts';
+import { ownSpans } from '../../../core/native/stripes.ts';
 import { askAll } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { type Cluster, requireRegister } from '../cluster.ts';

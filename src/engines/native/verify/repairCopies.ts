@@ -1,11 +1,11 @@
 import { positionsIn, type Span, without } from '../../../core/archive.ts';
-import { type Chain, findSegment } from '../../../core/chain.ts';
 import { omitUndefined, smallest } from '../../../core/compare.ts';
-import { buildStandIn, type Descriptor } from '../../../core/descriptor.ts';
 import { attempt, DrError, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
-import type { Generation } from '../../../core/generation.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
-import type { LogletState } from '../../../core/logletState.ts';
+import { type Chain, findSegment } from '../../../core/native/chain.ts';
+import { buildStandIn, type Descriptor } from '../../../core/native/descriptor.ts';
+import type { Generation } from '../../../core/native/generation.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
 import {
   type CopyRepair,
   type Delivery,
@@ -15,7 +15,7 @@ import {
   type RepairCounts,
   type SegmentRepair,
   untrimmed,
-} from '../../../core/repair.ts';
+} from '../../../core/native/repair.ts';
 import { plural } from '../../../core/text.ts';
 import { askAll, describeReplies, REFUSED, valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';

@@ -1,6 +1,6 @@
 import type { Span } from '../../../core/archive.ts';
-import type { Chain } from '../../../core/chain.ts';
 import type { LogId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import type { Pace } from '../../../system/pace.ts';
 import type { SendWindow } from '../../../system/sendWindow.ts';
 import type { Cluster } from '../cluster.ts';

@@ -1,5 +1,4 @@
 import { type Span, union } from '../../../core/archive.ts';
-import type { Segment } from '../../../core/chain.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { causeOf, isFailure } from '../../../core/errors.ts';
@@ -7,8 +6,9 @@ import { reportFinding } from '../../../core/findings/causes.ts';
 import { isLost } from '../../../core/findings/native/checks/segments.ts';
 import type { ClusterState, LogState } from '../../../core/findings/native/clusterState.ts';
 import { isUsable, runChecks } from '../../../core/findings/native/findings.ts';
-import { describeGeneration, type Generation } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
+import type { Segment } from '../../../core/native/chain.ts';
+import { describeGeneration, type Generation } from '../../../core/native/generation.ts';
 import { plural } from '../../../core/text.ts';
 import {
   heaviestFirst,

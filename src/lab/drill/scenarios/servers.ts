@@ -1,4 +1,4 @@
-import type { Segment } from '../../../core/chain.ts';
+import type { Segment } from '../../../core/native/chain.ts';
 import { openLog } from '../../../engines/native/connection.ts';
 import { corruptEntries, strandLog } from '../../sandbox/disasters.ts';
 import { runLoad } from '../../sandbox/load.ts';

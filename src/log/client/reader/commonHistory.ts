@@ -1,10 +1,10 @@
-import { type Chain, endOfSegment } from '../../../core/chain.ts';
 import { smallest } from '../../../core/compare.ts';
-import { type Cursor, type LogletEnd, listSeenEnds } from '../../../core/cursor.ts';
 import { attempt, isFailure, isPortError } from '../../../core/errors.ts';
 import { type ClusterId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import { listSourceLoglets } from '../../../core/restoredLoglets.ts';
+import { type Chain, endOfSegment } from '../../../core/native/chain.ts';
+import { type Cursor, type LogletEnd, listSeenEnds } from '../../../core/native/cursor.ts';
+import { listSourceLoglets } from '../../../core/native/restoredLoglets.ts';
 import { listAncestors } from '../../../repository/native/ancestors.ts';
 import { NoAccess } from '../../../repository/optionalAccess.ts';
 import { describeReplies } from '../../askAll.ts';

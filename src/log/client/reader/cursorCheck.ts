@@ -1,10 +1,10 @@
 import type { Span } from '../../../core/archive.ts';
-import type { Chain, Segment } from '../../../core/chain.ts';
 import { smallest } from '../../../core/compare.ts';
-import { advanceCursor, type Cursor, findCommonEnd, findSeenGap } from '../../../core/cursor.ts';
 import { DrError, refusal } from '../../../core/errors.ts';
-import { compareMoments, describeGeneration } from '../../../core/generation.ts';
 import type { Position } from '../../../core/ids.ts';
+import type { Chain, Segment } from '../../../core/native/chain.ts';
+import { advanceCursor, type Cursor, findCommonEnd, findSeenGap } from '../../../core/native/cursor.ts';
+import { compareMoments, describeGeneration } from '../../../core/native/generation.ts';
 import type { LogContext } from '../context.ts';
 import type { ReadTracker } from '../read.ts';
 import { type CommonHistory, type Obstacle, searchCommonHistory } from './commonHistory.ts';

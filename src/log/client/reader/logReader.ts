@@ -1,14 +1,14 @@
-import type { Chain, Entry } from '../../../core/chain.ts';
 import { omitUndefined, smallest } from '../../../core/compare.ts';
+import { DrError } from '../../../core/errors.ts';
+import type { LogId, Position } from '../../../core/ids.ts';
+import type { Chain, Entry } from '../../../core/native/chain.ts';
 import {
   type Cursor,
   createCursorEncoder,
   decodeCursor,
   findCommonEnd,
   findSeenGap,
-} from '../../../core/cursor.ts';
-import { DrError } from '../../../core/errors.ts';
-import type { LogId, Position } from '../../../core/ids.ts';
+} from '../../../core/native/cursor.ts';
 import type { LogContext } from '../context.ts';
 import { readChunks, readWhole } from '../read.ts';
 import { CursorCheck, CursorTracker, ReaderDiverged } from './cursorCheck.ts';

@@ -1,6 +1,6 @@
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import { type CloseRecord, toCloseRecord } from '../../../core/logletState.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { type CloseRecord, toCloseRecord } from '../../../core/native/logletState.ts';
 import { ignoreDamage } from '../../../repository/native/snapshots/damage.ts';
 import { describeReplies } from '../../askAll.ts';
 import { storesOf } from '../../loglets/kinds.ts';

@@ -1,13 +1,4 @@
 import {
-  type Chain,
-  chainDigest,
-  extendChain,
-  identityOf,
-  lastSegment,
-  type Segment,
-} from '../../../core/chain.ts';
-import { type Descriptor, toSegment } from '../../../core/descriptor.ts';
-import {
   DrError,
   type Effect,
   isFailure,
@@ -15,7 +6,16 @@ import {
   NOTHING_WRITTEN,
   type PortError,
 } from '../../../core/errors.ts';
-import { compareMoments, sameGeneration } from '../../../core/generation.ts';
+import {
+  type Chain,
+  chainDigest,
+  extendChain,
+  identityOf,
+  lastSegment,
+  type Segment,
+} from '../../../core/native/chain.ts';
+import { type Descriptor, toSegment } from '../../../core/native/descriptor.ts';
+import { compareMoments, sameGeneration } from '../../../core/native/generation.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
 import { NoAccess } from '../../../repository/optionalAccess.ts';
 import type { MetaStore } from '../../metaStore.ts';

@@ -1,16 +1,16 @@
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
-import { type Descriptor, type LogletKind, successorDescriptor } from '../../../core/descriptor.ts';
 import type { Durability } from '../../../core/durability.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
+import { type ClusterId, logletId, type Position, type ServerId, type StoreId } from '../../../core/ids.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { type Descriptor, type LogletKind, successorDescriptor } from '../../../core/native/descriptor.ts';
 import {
   compareGenerations,
   describeGeneration,
   type Generation,
   greatestGeneration,
-} from '../../../core/generation.ts';
-import { type ClusterId, logletId, type Position, type ServerId, type StoreId } from '../../../core/ids.ts';
-import { isHosted } from '../../../core/logletKinds.ts';
-import type { ServerStatus } from '../../../core/logletState.ts';
+} from '../../../core/native/generation.ts';
+import { isHosted } from '../../../core/native/logletKinds.ts';
+import type { ServerStatus } from '../../../core/native/logletState.ts';
 import { agreed, askStatus, describeReplies } from '../../askAll.ts';
 import { LOGLET_KINDS } from '../../loglets/kinds.ts';
 import { type Candidate, type NodesetChoice, rotationOffset, type Striping } from '../../loglets/nodeset.ts';

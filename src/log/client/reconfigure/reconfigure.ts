@@ -1,7 +1,7 @@
-import { type Chain, lastSegment } from '../../../core/chain.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
 import { DrError, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
+import { type Chain, lastSegment } from '../../../core/native/chain.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
 import { storesOf } from '../../loglets/kinds.ts';
 import type { LogContext } from '../context.ts';
 import { dropOrphan } from '../orphans.ts';

@@ -1,9 +1,9 @@
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { DrError, type Effect, isPortError } from '../../../core/errors.ts';
 import type { LogletId, Position, ServerId } from '../../../core/ids.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { assertRoom } from '../../../core/native/registerSize.ts';
+import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/native/tail.ts';
 import { containsCommitQuorum, isSealQuorum, quorumSystem, setsThatWouldSeal } from '../../../core/quorum.ts';
-import { assertRoom } from '../../../core/registerSize.ts';
-import { type Contradiction, contradictionText, inferTail, tailAnswer } from '../../../core/tail.ts';
 import { ignoreDamage } from '../../../repository/native/snapshots/damage.ts';
 import { describeReplies } from '../../askAll.ts';
 import { openLoglet, storesOf } from '../../loglets/kinds.ts';

@@ -1,9 +1,9 @@
-import { type Chain, lastSegment } from '../../../core/chain.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
-import type { LogletState, LogTrim } from '../../../core/logletState.ts';
-import { listSettledLoglets } from '../../../core/settledLoglets.ts';
-import { judgeStores, type SiblingCheck, type StoreReport } from '../../../core/siblingCheck.ts';
+import { type Chain, lastSegment } from '../../../core/native/chain.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
+import type { LogletState, LogTrim } from '../../../core/native/logletState.ts';
+import { listSettledLoglets } from '../../../core/native/settledLoglets.ts';
+import { judgeStores, type SiblingCheck, type StoreReport } from '../../../core/native/siblingCheck.ts';
 import { askEach } from '../../askAll.ts';
 import type { Copy } from '../../loglets/stores.ts';
 import type { LogServer } from '../../logServer.ts';
@@ -28,7 +28,7 @@ interface CheckedStores extends SiblingCheck {
 /**
  * Checks whether the register could be an old copy, that is, whether the log has already continued in a
  * loglet that the chain lacks. Unreachable servers never block a reconfiguration. They are left out of
- * `stores`, and a later rebuild takes that into account (`core/reconstruct/hiddenSiblings.ts`).
+ * `stores`, and a later rebuild takes that into account (`core/native/reconstruct/hiddenSiblings.ts`).
  */
 export async function checkSiblings(ctx: LogContext, input: SiblingCheckInput): Promise<CheckedStores> {
   const { chain, reachable, lastCopies } = input;

@@ -1,9 +1,9 @@
-import type { Entry } from '../../../core/chain.ts';
 import { crc32c } from '../../../core/codec/common.ts';
 import { smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Random } from '../../../system/ports.ts';
 import type { Operation } from '../../zookeeper/operations.ts';

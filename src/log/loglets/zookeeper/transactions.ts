@@ -1,5 +1,5 @@
-import type { Entry } from '../../../core/chain.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import type { Clock, Random } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
 import { encodeDescriptor, encodeRecord, encodeServer } from '../../server/lmdb/records.ts';

@@ -1,9 +1,9 @@
-import type { Entry } from '../../../core/chain.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
 import { attempt, ignoreCorruption, isPortError, type PortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
-import type { LogTrim } from '../../../core/logletState.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
+import type { LogTrim } from '../../../core/native/logletState.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { LogletRecord, ServerRecord, View } from '../../server/store.ts';
 import type { OpenStore, StoredLoglet, Versioned } from './znodes.ts';

@@ -1,10 +1,10 @@
 import { z } from 'zod';
 import { storeIdSchema } from '../../../core/codec/common.ts';
 import { descriptorSchema, logTrimSchema } from '../../../core/codec/shapes.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { LogId, LogletId, StoreId } from '../../../core/ids.ts';
-import type { LogTrim } from '../../../core/logletState.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
+import type { LogTrim } from '../../../core/native/logletState.ts';
 import {
   decodeRecord,
   encodeRecord,

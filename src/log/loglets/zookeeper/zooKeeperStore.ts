@@ -1,7 +1,5 @@
-import type { Entry } from '../../../core/chain.ts';
 import { chunked, largest, smallest } from '../../../core/compare.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
-import type { Generation } from '../../../core/generation.ts';
 import {
   type ClusterId,
   incarnation,
@@ -12,7 +10,9 @@ import {
   storeId,
 } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../../core/logletState.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { Generation } from '../../../core/native/generation.ts';
+import type { CloseRecord, LogletState, LogTrim, ServerStatus } from '../../../core/native/logletState.ts';
 import type {
   Answer,
   AppendOutcome,

@@ -1,14 +1,14 @@
-import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
 import { PortError } from '../../../core/errors.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { type Chain, type ChainIdentity, identityOf } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import {
   assertRoom,
   encodeWithin,
   type RegisterLimit,
   requiredRoom,
   tooLarge,
-} from '../../../core/registerSize.ts';
+} from '../../../core/native/registerSize.ts';
 import type { CompareAndSetOutcome, HealthOptions, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { holds } from '../sameCluster.ts';
 import { EtcdError, translate, translated } from './failures.ts';

@@ -1,5 +1,5 @@
 import { messageOf } from '../../../core/errors.ts';
-import type { Room } from '../../../core/logletState.ts';
+import type { Room } from '../../../core/native/logletState.ts';
 import { lacksVoters } from '../../../core/voters.ts';
 import { roomIn } from '../../../system/files.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';

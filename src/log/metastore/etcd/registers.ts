@@ -1,7 +1,7 @@
-import { type Chain, type ChainIdentity, identityOf } from '../../../core/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { type Chain, type ChainIdentity, identityOf } from '../../../core/native/chain.ts';
 import { RegisterCodec } from '../registerCodec.ts';
 import { EtcdBatches, RANGE, type Values } from './batching.ts';
 import { EtcdError } from './failures.ts';

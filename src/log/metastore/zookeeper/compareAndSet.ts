@@ -1,5 +1,5 @@
-import type { Chain, ChainIdentity } from '../../../core/chain.ts';
 import { ignorePortError, isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import type { Chain, ChainIdentity } from '../../../core/native/chain.ts';
 import type { CompareAndSetOutcome } from '../../metaStore.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import { holds } from '../sameCluster.ts';

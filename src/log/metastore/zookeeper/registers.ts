@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import type { Chain } from '../../../core/chain.ts';
 import { encodeRegister } from '../../../core/codec/chain.ts';
 import { logIdSchema, toJson } from '../../../core/codec/common.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import { once } from '../../../core/reconstruct/order.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { once } from '../../../core/native/reconstruct/order.ts';
 import type { Operation } from '../../zookeeper/operations.ts';
 import type { ZooKeeperSession } from '../../zookeeper/session.ts';
 import { RegisterCodec } from '../registerCodec.ts';

@@ -1,7 +1,7 @@
-import type { Chain, ChainIdentity } from '../../../core/chain.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import { assertRoom, encodeWithin, type RegisterLimit, tooLarge } from '../../../core/registerSize.ts';
+import type { Chain, ChainIdentity } from '../../../core/native/chain.ts';
+import { assertRoom, encodeWithin, type RegisterLimit, tooLarge } from '../../../core/native/registerSize.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../../metaStore.ts';
 import { formatServer } from '../../zookeeper/address.ts';
 import type { Operation } from '../../zookeeper/operations.ts';

@@ -1,7 +1,7 @@
-import type { Entry } from '../../../core/chain.ts';
 import { toDataView } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import type { LogletRecord, Write } from '../store.ts';
 import { JOURNAL_BYTES } from './journalFile.ts';
 import { decodeEntry, decodeRecord, encodeRecord, logletRecordSchema } from './records.ts';

@@ -1,7 +1,7 @@
 import type { Database } from 'lmdb';
-import type { Entry } from '../../../core/chain.ts';
 import { crc32c, toDataView } from '../../../core/codec/common.ts';
 import type { Position } from '../../../core/ids.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 
 const KEY_BYTES = 16;
 /** The positions in one block. This is a power of two, so that a block's key is a masked entry key. */

@@ -1,8 +1,8 @@
 import { randomInt } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Entry } from '../../../core/chain.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import type { LogletRecord, Write } from '../store.ts';

@@ -3,7 +3,6 @@ import { chmod, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { open, type RootDatabase } from 'lmdb';
-import type { Entry } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
 import {
   type ClusterId,
@@ -14,7 +13,8 @@ import {
   type ServerId,
   storeId,
 } from '../../../core/ids.ts';
-import type { ServerStatus } from '../../../core/logletState.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { ServerStatus } from '../../../core/native/logletState.ts';
 import { makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
 import type { Random } from '../../../system/ports.ts';
 import { identifySelf } from '../../../system/processes.ts';

@@ -1,7 +1,6 @@
 import type { Database, RootDatabase } from 'lmdb';
 import { z } from 'zod';
 import { canonicalJson } from '../../../core/canonical.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { SHARED_PLACEMENT } from '../../../core/codec/chain.ts';
 import {
   clusterIdSchema,
@@ -21,10 +20,11 @@ import {
   logTrimSchema,
   serverStatusSchema,
 } from '../../../core/codec/shapes.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
 import { ignoreCorruption, PortError, UnknownVersion } from '../../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
-import type { LogTrim } from '../../../core/logletState.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
+import type { LogTrim } from '../../../core/native/logletState.ts';
 import { FramedEntry } from '../../wire/framedEntry.ts';
 import {
   type LogletRecord,

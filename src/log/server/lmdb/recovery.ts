@@ -1,6 +1,6 @@
 import { ignoreCorruption } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
-import { nextOwn } from '../../../core/stripes.ts';
+import { nextOwn } from '../../../core/native/stripes.ts';
 import { type LogletRecord, paged } from '../store.ts';
 import { Backlog, type Commit, decodeCommit, decodeEpoch } from './backlog.ts';
 import { newerJournal } from './errors.ts';

@@ -1,6 +1,6 @@
 import { closeSync, fstatSync, openSync, statfsSync, writeSync } from 'node:fs';
 import { sumBy } from '../../../core/compare.ts';
-import type { Room } from '../../../core/logletState.ts';
+import type { Room } from '../../../core/native/logletState.ts';
 import { roomIn } from '../../../system/files.ts';
 import { StoreFullError, type Write } from '../store.ts';
 import { type FreePages, readFreePages } from './pages.ts';

@@ -1,4 +1,4 @@
-import type { Room } from '../../../core/logletState.ts';
+import type { Room } from '../../../core/native/logletState.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import type { LogStore, Write } from '../store.ts';
 import type { Backlog } from './backlog.ts';

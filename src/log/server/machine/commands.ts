@@ -1,15 +1,15 @@
-import type { Entry } from '../../../core/chain.ts';
 import type { Frozen } from '../../../core/codec/common.ts';
-import type { Descriptor } from '../../../core/descriptor.ts';
 import { isPortError, PortError } from '../../../core/errors.ts';
+import type { LogletId, Position } from '../../../core/ids.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { Descriptor } from '../../../core/native/descriptor.ts';
 import {
   compareGenerations,
   FIRST_GENERATION,
   type Generation,
   MOST_AHEAD,
-} from '../../../core/generation.ts';
-import type { LogletId, Position } from '../../../core/ids.ts';
-import type { LogletState, LogTrim } from '../../../core/logletState.ts';
+} from '../../../core/native/generation.ts';
+import type { LogletState, LogTrim } from '../../../core/native/logletState.ts';
 import type { Answer, LogServer, Refusal, SealedLoglet } from '../../logServer.ts';
 import type { JsonBody, JsonCall } from '../../wire/logServer.ts';
 import {

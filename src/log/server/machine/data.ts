@@ -1,12 +1,12 @@
 import { holds, type Span, spanAt, union, without } from '../../../core/archive.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { crc32c } from '../../../core/codec/common.ts';
 import { largest } from '../../../core/compare.ts';
-import { descriptorDigest } from '../../../core/descriptor.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import { isRefillable } from '../../../core/logletState.ts';
-import { isOwn, separateStripes, storedStripes } from '../../../core/stripes.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import { descriptorDigest } from '../../../core/native/descriptor.ts';
+import { isRefillable } from '../../../core/native/logletState.ts';
+import { isOwn, separateStripes, storedStripes } from '../../../core/native/stripes.ts';
 import type { Refusal } from '../../logServer.ts';
 import { intactEntry, type LogletRecord, type View, type Write } from '../store.ts';
 import {

@@ -1,10 +1,10 @@
 import { union, without } from '../../../core/archive.ts';
-import { type Descriptor, descriptorDigest } from '../../../core/descriptor.ts';
 import { ignoreCorruption } from '../../../core/errors.ts';
-import { compareGenerations, type Generation, sameGeneration } from '../../../core/generation.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
-import type { CloseRecord, LogTrim } from '../../../core/logletState.ts';
-import { storedStripes } from '../../../core/stripes.ts';
+import { type Descriptor, descriptorDigest } from '../../../core/native/descriptor.ts';
+import { compareGenerations, type Generation, sameGeneration } from '../../../core/native/generation.ts';
+import type { CloseRecord, LogTrim } from '../../../core/native/logletState.ts';
+import { storedStripes } from '../../../core/native/stripes.ts';
 import type { Refusal, SealedLoglet } from '../../logServer.ts';
 import type { LogletRecord, View, Write } from '../store.ts';
 import {

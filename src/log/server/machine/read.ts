@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import type { Entry } from '../../../core/chain.ts';
 import { smallest, sumBy } from '../../../core/compare.ts';
 import type { LogletId, Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import type {
   Answer,
   EntriesDigest,

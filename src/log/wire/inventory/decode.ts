@@ -3,12 +3,12 @@ import { canonicalJson, sha256 } from '../../../core/canonical.ts';
 import { positionSchema, sequencerSchema } from '../../../core/codec/common.ts';
 import { type Descriptors, leanDescriptorSchema } from '../../../core/codec/descriptor.ts';
 import { compiled, says } from '../../../core/codec/remembered.ts';
-import { type Descriptor, knowDescriptorDigest, type LineageEntry } from '../../../core/descriptor.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
-import type { CloseRecord, LogletState } from '../../../core/logletState.ts';
-import { once } from '../../../core/reconstruct/order.ts';
+import { type Descriptor, knowDescriptorDigest, type LineageEntry } from '../../../core/native/descriptor.ts';
+import type { CloseRecord, LogletState } from '../../../core/native/logletState.ts';
+import { once } from '../../../core/native/reconstruct/order.ts';
 import type { InventoryItem } from '../../logServer.ts';
 import { brokenInventory, decodeItem, splitRecords } from '../frames.ts';
 import {

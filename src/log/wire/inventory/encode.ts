@@ -1,7 +1,7 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { toJson } from '../../../core/codec/common.ts';
 import type { NodesetMember } from '../../../core/durability.ts';
-import { once } from '../../../core/reconstruct/order.ts';
+import { once } from '../../../core/native/reconstruct/order.ts';
 import { encodeInventoryLoglet, encodeRecord, type StoredLoglet } from '../frames.ts';
 import {
   DESCRIPTOR_KEYS,

@@ -1,5 +1,5 @@
 import { attempt, isPortError } from '../../../core/errors.ts';
-import { MERGE_LIMITS } from '../../../core/merging.ts';
+import { MERGE_LIMITS } from '../../../core/native/merging.ts';
 import type { Clock, Reporter } from '../../../system/ports.ts';
 import type { ArchiveLocation } from '../location.ts';
 import { isEmpty, readCatalogue, writeCatalogue } from './store.ts';

@@ -1,7 +1,7 @@
 import { coverageOf, type DataObject, type Span } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../core/ids.ts';
-import { type MergeLimits, MergePlanner } from '../../../core/merging.ts';
+import { type MergeLimits, MergePlanner } from '../../../core/native/merging.ts';
 import {
   allDataPrefix,
   describePage,

@@ -1,13 +1,13 @@
 import { z } from 'zod';
 import type { Span } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { clusterIdSchema, crc32c, logletIdSchema, toJson } from '../../../core/codec/common.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type ClusterId, type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 
 /**
  * Entries as a repository keeps them. Big-endian:

@@ -17,7 +17,7 @@ import {
   MAX_POSITION,
   type Position,
 } from '../../../core/ids.ts';
-import type { LogletLocation } from '../../../core/inheritance.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import type { LogletRef } from '../location.ts';
 import { decodeSigned, padded, withDigest } from '../snapshots/format.ts';
 

@@ -1,11 +1,11 @@
 import { type ArchiveRef, type DataObject, OBJECT_BYTES, type Span } from '../../../core/archive.ts';
-import type { Entry, Segment } from '../../../core/chain.ts';
 import { toBuffer } from '../../../core/codec/common.ts';
 import { largest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { BackedUpLoglet } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
-import { encloses } from '../../../core/merging.ts';
+import type { Entry, Segment } from '../../../core/native/chain.ts';
+import { encloses } from '../../../core/native/merging.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import { listed, NotReplaced, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';

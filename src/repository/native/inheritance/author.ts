@@ -1,7 +1,7 @@
 import type { DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
-import type { Entry } from '../../../core/chain.ts';
-import type { LogletLocation } from '../../../core/inheritance.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import type { Repository } from '../../repository.ts';
 import { expandObject, isCompressed } from '../data/compression.ts';

@@ -1,4 +1,4 @@
-import type { Inheritance } from '../../../core/inheritance.ts';
+import type { Inheritance } from '../../../core/native/inheritance.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { endOfPrefix, isInRange, type KeyRange } from '../../keyRange.ts';
 import type { Inheritances } from '../../repository.ts';

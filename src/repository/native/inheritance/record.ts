@@ -7,7 +7,7 @@ import {
   type InheritanceRecord,
   inheritanceSchema,
   type LogletLocation,
-} from '../../../core/inheritance.ts';
+} from '../../../core/native/inheritance.ts';
 import { createObject } from '../../documents.ts';
 import { type Repository, readUnlessNewer } from '../../repository.ts';
 import { logletOfKey, objectsPrefix } from '../data/format.ts';

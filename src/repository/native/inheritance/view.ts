@@ -1,5 +1,5 @@
-import type { Inheritance } from '../../../core/inheritance.ts';
-import { mayBeRestored } from '../../../core/restorePoint.ts';
+import type { Inheritance } from '../../../core/native/inheritance.ts';
+import { mayBeRestored } from '../../../core/native/restorePoint.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { Inheritances, Locks, Repository } from '../../repository.ts';
 import { objectKey, objectOfKey } from '../data/format.ts';

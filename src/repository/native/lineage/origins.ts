@@ -14,8 +14,8 @@ import {
 import { omitUndefined } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { type ClusterId, clusterId as toClusterId } from '../../../core/ids.ts';
-import { progressSchema, type Restore } from '../../../core/lineage/lineage.ts';
-import { isRestoredFrom } from '../../../core/restorePoint.ts';
+import { progressSchema, type Restore } from '../../../core/native/lineage/lineage.ts';
+import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
 import { listOf } from '../../../core/text.ts';
 import { createObject } from '../../documents.ts';
 import { listed, type Repository, readUnlessNewer } from '../../repository.ts';

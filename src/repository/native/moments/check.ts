@@ -1,6 +1,6 @@
 import { omitUndefined } from '../../../core/compare.ts';
 import type { LogId } from '../../../core/ids.ts';
-import type { IncompleteMoment } from '../../../core/incompleteMoment.ts';
+import type { IncompleteMoment } from '../../../core/native/incompleteMoment.ts';
 import { type ArchiveReport, MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { hideObjects, withoutKnownDamage } from '../../checks/knownDamage.ts';

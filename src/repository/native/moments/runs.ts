@@ -1,7 +1,7 @@
 import { type Span, without } from '../../../core/archive.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { ascending, grouped, sumBy } from '../../../core/compare.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import type { Entry } from '../../../core/native/chain.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { entryBytes } from '../data/dataObject.ts';
 import { objectOfKey, objectsPrefix, objectsStartingIn, SET_ASIDE } from '../data/format.ts';

@@ -1,9 +1,9 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { coverageOf, spanAt } from '../../../core/archive.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { smallest } from '../../../core/compare.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
-import type { LogletLocation } from '../../../core/inheritance.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { locateObject } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { encodeAs, listHolders } from '../inheritance/author.ts';

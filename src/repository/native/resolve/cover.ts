@@ -1,7 +1,7 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { coverageOf, within, without } from '../../../core/archive.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
-import type { LogletLocation } from '../../../core/inheritance.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { locateObject } from '../data/format.ts';
 /** A range of positions, and the object from which it is read. */
 export interface Piece extends Span {

@@ -1,7 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
-import type { Chain } from '../../../core/chain.ts';
 import { grouped, largest } from '../../../core/compare.ts';
 import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import type { UnlistedKeys } from '../../keyRange.ts';
 import type { DataListing } from '../catalogue/listData.ts';

@@ -1,7 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
 import { union, within, without } from '../../../core/archive.ts';
-import type { Segment } from '../../../core/chain.ts';
 import type { LogId } from '../../../core/ids.ts';
+import type { Segment } from '../../../core/native/chain.ts';
 import type { NativePoint } from '../../restorePoint.ts';
 import type { ManifestRef } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';

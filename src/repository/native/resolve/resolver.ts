@@ -1,10 +1,10 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { coverageOf, holds, within, without } from '../../../core/archive.ts';
-import type { Entry } from '../../../core/chain.ts';
 import { ascending } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
-import type { LogletLocation } from '../../../core/inheritance.ts';
+import type { Entry } from '../../../core/native/chain.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { MIB } from '../../../core/quantities.ts';
 import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';

@@ -1,10 +1,10 @@
 import type { Span } from '../../../core/archive.ts';
-import { findSegment } from '../../../core/chain.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import type { Inheritance, LogletLocation } from '../../../core/inheritance.ts';
-import { LOGLET_TRAITS } from '../../../core/logletKinds.ts';
-import { isRestoredFrom, mayBeRestored, restoredPrefix } from '../../../core/restorePoint.ts';
+import { findSegment } from '../../../core/native/chain.ts';
+import type { Inheritance, LogletLocation } from '../../../core/native/inheritance.ts';
+import { LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
+import { isRestoredFrom, mayBeRestored, restoredPrefix } from '../../../core/native/restorePoint.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { endOfPrefix } from '../../keyRange.ts';
 import type { Repository } from '../../repository.ts';

@@ -1,7 +1,7 @@
-import type { Chain } from '../../../core/chain.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import { compareMoments } from '../../../core/generation.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { withoutKnownDamage } from '../../checks/knownDamage.ts';
 import { RestorePoints } from '../../restorePoints.ts';

@@ -1,6 +1,6 @@
-import { type Chain, chainDigest } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import { compareMoments } from '../../../core/generation.ts';
+import { type Chain, chainDigest } from '../../../core/native/chain.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import { listed } from '../../repository.ts';
 import { documentKey, generationsPrefix, parseClaimNumber } from './format.ts';
 import { assertSameHistory } from './history.ts';

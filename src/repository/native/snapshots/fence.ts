@@ -1,13 +1,13 @@
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { DrError } from '../../../core/errors.ts';
+import type { LogId, RecoveryId } from '../../../core/ids.ts';
 import {
   compareGenerations,
   describeGeneration,
   type Generation,
   greatestGeneration,
   sameGeneration,
-} from '../../../core/generation.ts';
-import type { LogId, RecoveryId } from '../../../core/ids.ts';
+} from '../../../core/native/generation.ts';
 import { createObject, fenceDocument, putDocument, type SnapshotWriter } from '../../documents.ts';
 import { listed, readObject } from '../../repository.ts';
 import {

@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { digestOf } from '../../../core/canonical.ts';
-import { type Chain, chainDigest, chainProblems } from '../../../core/chain.ts';
 import { chainHeadSchema, type Decoded, decodeJson, leanChainSchema } from '../../../core/codec/chain.ts';
 import {
   clusterIdSchema,
@@ -13,8 +12,9 @@ import {
   versionSchema,
 } from '../../../core/codec/common.ts';
 import { SameText } from '../../../core/codec/remembered.ts';
-import type { Generation } from '../../../core/generation.ts';
 import { logId as asLogId, type ClusterId, type LogId, recoveryId } from '../../../core/ids.ts';
+import { type Chain, chainDigest, chainProblems } from '../../../core/native/chain.ts';
+import type { Generation } from '../../../core/native/generation.ts';
 
 /** Identifies a document of a log: a snapshot, a fence, or (at version 0) the opening of a generation. */
 export interface SnapshotRef {

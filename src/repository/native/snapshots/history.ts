@@ -1,7 +1,7 @@
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { decodeSegments } from '../../../core/codec/chain.ts';
 import { DrError } from '../../../core/errors.ts';
-import { sameGeneration } from '../../../core/generation.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { sameGeneration } from '../../../core/native/generation.ts';
 import { describeRef, type SnapshotStore } from './read.ts';
 import type { Previous } from './writeParts.ts';
 

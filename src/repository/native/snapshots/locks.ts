@@ -1,8 +1,8 @@
 import { coverageOf } from '../../../core/archive.ts';
-import type { Chain } from '../../../core/chain.ts';
 import { grouped, largest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { NativePoint } from '../../restorePoint.ts';

@@ -1,9 +1,9 @@
 import { canonicalJson, digestsOnce } from '../../../core/canonical.ts';
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { type Decoded, decodeJson, decodeSegments } from '../../../core/codec/chain.ts';
 import { packSegments } from '../../../core/codec/packedSegments.ts';
 import { SameText } from '../../../core/codec/remembered.ts';
 import type { ClusterId } from '../../../core/ids.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
 import { type Repository, readObject } from '../../repository.ts';
 import {
   type CompactSnapshot,

@@ -1,11 +1,11 @@
 import { attempt, DrError, type Effect, isPortError, NOTHING_WRITTEN } from '../../../core/errors.ts';
+import type { LogId } from '../../../core/ids.ts';
 import {
   compareMoments,
   describeGeneration,
   type Generation,
   sameGeneration,
-} from '../../../core/generation.ts';
-import type { LogId } from '../../../core/ids.ts';
+} from '../../../core/native/generation.ts';
 import { capital } from '../../../core/text.ts';
 import { listed, NotDecrypted, type Repository } from '../../repository.ts';
 import {

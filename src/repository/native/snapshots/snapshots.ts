@@ -1,12 +1,12 @@
-import { type Chain, chainDigest } from '../../../core/chain.ts';
 import { DrError } from '../../../core/errors.ts';
+import type { ClusterId, LogId } from '../../../core/ids.ts';
+import { type Chain, chainDigest } from '../../../core/native/chain.ts';
 import {
   compareGenerations,
   FIRST_GENERATION,
   type Generation,
   greatestGeneration,
-} from '../../../core/generation.ts';
-import type { ClusterId, LogId } from '../../../core/ids.ts';
+} from '../../../core/native/generation.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { Random } from '../../../system/ports.ts';
 import { createObject, type SnapshotWriter } from '../../documents.ts';

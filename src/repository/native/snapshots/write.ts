@@ -1,6 +1,6 @@
-import { type Chain, chainDigest } from '../../../core/chain.ts';
 import { DrError, NOTHING_WRITTEN } from '../../../core/errors.ts';
-import { compareMoments, sameGeneration } from '../../../core/generation.ts';
+import { type Chain, chainDigest } from '../../../core/native/chain.ts';
+import { compareMoments, sameGeneration } from '../../../core/native/generation.ts';
 import {
   gapDocument,
   openingDocument,

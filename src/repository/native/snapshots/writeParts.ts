@@ -1,10 +1,10 @@
-import { type Chain, lastSegment, type Segment } from '../../../core/chain.ts';
 import { toJsonWithChain } from '../../../core/codec/chainJson.ts';
 import { packSegments } from '../../../core/codec/packedSegments.ts';
 import { isPlainWithin } from '../../../core/codec/plainSize.ts';
 import { sumBy } from '../../../core/compare.ts';
-import { compareMoments, sameGeneration } from '../../../core/generation.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { type Chain, lastSegment, type Segment } from '../../../core/native/chain.ts';
+import { compareMoments, sameGeneration } from '../../../core/native/generation.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { createObject, type SnapshotWriter, snapshotDocument, snapshotFields } from '../../documents.ts';
 import { filterUnlocked, listed, readObject } from '../../repository.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { assess } from '../../../../src/commands/assess/native.ts';
-import { chainDigest, extendChain, identityOf } from '../../../../src/core/chain.ts';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { assessmentSchema } from '../../../../src/core/findings/assessment.ts';
 import { serverId } from '../../../../src/core/ids.ts';
+import { chainDigest, extendChain, identityOf } from '../../../../src/core/native/chain.ts';
 import { LOG, payloads, TestCluster, type World } from '../../../support/cluster.ts';
 import { operationsOn } from '../../../support/recovery.ts';
 import { listWithoutRemedy } from '../../../support/withoutRemedy.ts';

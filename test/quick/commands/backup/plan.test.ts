@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { type Chain, trimChain } from '../../../../src/core/chain.ts';
-import { diffChains } from '../../../../src/core/chainDiff.ts';
+import { type Chain, trimChain } from '../../../../src/core/native/chain.ts';
+import { diffChains } from '../../../../src/core/native/chainDiff.ts';
 import { planPrune } from '../../../../src/engines/native/backup/prune.ts';
 import { aChain, chainVersions } from '../../../support/chains.ts';
 

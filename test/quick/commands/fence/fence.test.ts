@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { applyFence } from '../../../../src/commands/fence/apply.ts';
 import { planFence } from '../../../../src/commands/fence/plan.ts';
-import { lastSegment } from '../../../../src/core/chain.ts';
 import { serverId } from '../../../../src/core/ids.ts';
+import { lastSegment } from '../../../../src/core/native/chain.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { observe } from '../../../../src/engines/native/observe/observe.ts';
 import type { LogServer } from '../../../../src/log/logServer.ts';

@@ -8,11 +8,11 @@ import { applyRebuild } from '../../../../src/commands/rebuild-metastore/native/
 import { planRebuild } from '../../../../src/commands/rebuild-metastore/native/plan.ts';
 import { observeRetire } from '../../../../src/commands/retire/apply.ts';
 import { planRetire } from '../../../../src/commands/retire/plan.ts';
-import type { Chain } from '../../../../src/core/chain.ts';
 import { decodeExportedLine } from '../../../../src/core/codec/exportedEntry.ts';
 import { DrError } from '../../../../src/core/errors.ts';
 import { type LogId, type LogletId, logId, recoveryId, type ServerId } from '../../../../src/core/ids.ts';
-import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
+import type { Chain } from '../../../../src/core/native/chain.ts';
+import { NO_CONSENT } from '../../../../src/core/native/reconstruct/consent.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { observe } from '../../../../src/engines/native/observe/observe.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Chain } from '../../../../src/core/chain.ts';
 import { serverId } from '../../../../src/core/ids.ts';
+import type { Chain } from '../../../../src/core/native/chain.ts';
 import { LOG, payloads, TestCluster, type World } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { applied, operationsOn, planned } from '../../../support/recovery.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { assess } from '../../../../src/commands/assess/native.ts';
 import { applyRebuild } from '../../../../src/commands/rebuild-metastore/native/apply.ts';
-import type { Chain } from '../../../../src/core/chain.ts';
 import { PortError } from '../../../../src/core/errors.ts';
-import { FIRST_GENERATION } from '../../../../src/core/generation.ts';
 import type { LogId } from '../../../../src/core/ids.ts';
 import { logId, recoveryId } from '../../../../src/core/ids.ts';
+import type { Chain } from '../../../../src/core/native/chain.ts';
+import { FIRST_GENERATION } from '../../../../src/core/native/generation.ts';
 import { raiseFence } from '../../../../src/engines/native/registers/rebuild.ts';
 import { claimKey } from '../../../../src/repository/native/snapshots/format.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';

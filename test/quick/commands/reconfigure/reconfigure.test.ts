@@ -2,8 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import { applyReconfigure } from '../../../../src/commands/reconfigure/apply.ts';
 import type { ReconfigurePlan } from '../../../../src/commands/reconfigure/draft.ts';
 import { planReconfigure } from '../../../../src/commands/reconfigure/plan.ts';
-import { lastSegment } from '../../../../src/core/chain.ts';
 import { logId, serverId } from '../../../../src/core/ids.ts';
+import { lastSegment } from '../../../../src/core/native/chain.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import {
   observeReconfigure,

@@ -4,8 +4,8 @@ import { testRestorePoint } from '../../../../src/commands/backups/testPoint.ts'
 import { applyRestorePoint } from '../../../../src/commands/restore/native/point/apply.ts';
 import { planRestorePoint } from '../../../../src/commands/restore/native/point/plan.ts';
 import { canonicalJson } from '../../../../src/core/canonical.ts';
-import { chainProblems } from '../../../../src/core/chain.ts';
 import { clusterId, type LogId, logId } from '../../../../src/core/ids.ts';
+import { chainProblems } from '../../../../src/core/native/chain.ts';
 import { newestPoint } from '../../../../src/engines/assess/backups.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';

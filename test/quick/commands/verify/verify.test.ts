@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { assess } from '../../../../src/commands/assess/native.ts';
 import { nextAfterVerify } from '../../../../src/commands/verify/text.ts';
-import { identityOf } from '../../../../src/core/chain.ts';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { nextCommand } from '../../../../src/core/commandLine.ts';
+import { identityOf } from '../../../../src/core/native/chain.ts';
 import { verificationSchema } from '../../../../src/core/verification.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import type { LogServer } from '../../../../src/log/logServer.ts';
@@ -335,7 +335,7 @@ describe('backups', () => {
       const record = server.disk.loglets.get(segment.logletId);
       if (descriptor === undefined || record === undefined) throw new Error('not held');
       const forged = { ...descriptor, chainDigest: 'f'.repeat(64) };
-      const { descriptorDigest } = await import('../../../../src/core/descriptor.ts');
+      const { descriptorDigest } = await import('../../../../src/core/native/descriptor.ts');
       server.disk.descriptors.set(segment.logletId, forged);
       server.disk.loglets.set(segment.logletId, { ...record, descriptorDigest: descriptorDigest(forged) });
     }

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import type { Span } from '../../../../src/core/archive.ts';
-import { lastSegment, type Segment } from '../../../../src/core/chain.ts';
 import type { NodesetMember } from '../../../../src/core/durability.ts';
 import { deriveState } from '../../../../src/core/findings/native/clusterState.ts';
 import { planRedundancy } from '../../../../src/core/findings/native/redundancy.ts';
 import { logletId, serverId, storeId } from '../../../../src/core/ids.ts';
 import { LIMITS } from '../../../../src/core/limits.ts';
+import { lastSegment, type Segment } from '../../../../src/core/native/chain.ts';
 import { healthyWorld, type Ids, type State, type World } from '../../../support/evidence.ts';
 import { look } from './look.ts';
 

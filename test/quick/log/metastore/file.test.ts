@@ -2,8 +2,8 @@ import { mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { type Chain, identityOf } from '../../../../src/core/chain.ts';
 import { clusterId, logId } from '../../../../src/core/ids.ts';
+import { type Chain, identityOf } from '../../../../src/core/native/chain.ts';
 import type { MetaStore } from '../../../../src/log/metaStore.ts';
 import { openFileMetaStore } from '../../../../src/log/metastore/file.ts';
 import { aChain, chainVersions, extended } from '../../../support/chains.ts';

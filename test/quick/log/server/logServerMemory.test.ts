@@ -1,5 +1,5 @@
-import type { Generation } from '../../../../src/core/generation.ts';
 import { type ServerId, serverId } from '../../../../src/core/ids.ts';
+import type { Generation } from '../../../../src/core/native/generation.ts';
 import { systemClock } from '../../../../src/system/machine.ts';
 import { logServerContract } from '../../../support/contract/logServer.ts';
 import { CLUSTER, GENERATION, random } from '../../../support/contract/logServerWorld.ts';

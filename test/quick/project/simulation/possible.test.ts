@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
-import { reconstructLog } from '../../../../src/core/reconstruct/reconstruct.ts';
+import { NO_CONSENT } from '../../../../src/core/native/reconstruct/consent.ts';
+import { reconstructLog } from '../../../../src/core/native/reconstruct/reconstruct.ts';
 import { possibleChains } from '../../../simulation/possible.ts';
 import { LOG } from '../../../support/evidence.ts';
 import { type Dangers, Historian } from '../../../support/property/history.ts';

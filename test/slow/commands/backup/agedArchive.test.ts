@@ -2,7 +2,7 @@ import { readdir, rm, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectTo } from '../../../../bench/harness/cluster.ts';
-import { lastSegment } from '../../../../src/core/chain.ts';
+import { lastSegment } from '../../../../src/core/native/chain.ts';
 import { openLog } from '../../../../src/engines/native/connection.ts';
 import { agedEntry, appendAged } from '../../../support/agedArchive.ts';
 import { CliSandbox } from '../../../support/cli.ts';

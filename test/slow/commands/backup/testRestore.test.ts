@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Chain, identityOf } from '../../../../src/core/chain.ts';
+import { type Chain, identityOf } from '../../../../src/core/native/chain.ts';
 import {
   type TestRestoreResult,
   testRestore,

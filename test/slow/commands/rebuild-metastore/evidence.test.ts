@@ -2,7 +2,7 @@ import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RebuildPlan } from '../../../../src/commands/rebuild-metastore/native/schema.ts';
-import type { LogPlan } from '../../../../src/core/reconstruct/rebuild.ts';
+import type { LogPlan } from '../../../../src/core/native/reconstruct/rebuild.ts';
 import { CliSandbox } from '../../../support/cli.ts';
 import { OldMetaStore } from '../../../support/oldMetaStore.ts';
 

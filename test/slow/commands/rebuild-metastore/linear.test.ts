@@ -4,7 +4,7 @@ import { deriveState } from '../../../../src/core/findings/native/clusterState.t
 import { runChecks } from '../../../../src/core/findings/native/findings.ts';
 import { planRedundancy } from '../../../../src/core/findings/native/redundancy.ts';
 import { recoveryId } from '../../../../src/core/ids.ts';
-import { NO_CONSENT } from '../../../../src/core/reconstruct/consent.ts';
+import { NO_CONSENT } from '../../../../src/core/native/reconstruct/consent.ts';
 import { look } from '../../../quick/core/findings/look.ts';
 import { countWork } from '../../../support/countWork.ts';
 import { generation, healthyWorld, type World } from '../../../support/evidence.ts';

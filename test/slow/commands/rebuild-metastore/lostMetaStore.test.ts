@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import type { LogPlan } from '../../../../src/core/reconstruct/rebuild.ts';
+import type { LogPlan } from '../../../../src/core/native/reconstruct/rebuild.ts';
 import { CliSandbox } from '../../../support/cli.ts';
 
 interface Plan {

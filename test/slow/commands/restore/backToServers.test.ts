@@ -7,7 +7,7 @@ import { observeRetire } from '../../../../src/commands/retire/apply.ts';
 import { planRetire } from '../../../../src/commands/retire/plan.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { serverId } from '../../../../src/core/ids.ts';
-import { separateStripes } from '../../../../src/core/stripes.ts';
+import { separateStripes } from '../../../../src/core/native/stripes.ts';
 import { absentRepository } from '../../../../src/engines/common/openRepository.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';

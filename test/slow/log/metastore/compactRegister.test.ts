@@ -1,13 +1,13 @@
 import { deflateSync, inflateSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 import { digestOf } from '../../../../src/core/canonical.ts';
-import { type Chain, chainDigest, type Segment, trimChain } from '../../../../src/core/chain.ts';
 import { decodeAnyRegister, decodeRegister, encodeRegister } from '../../../../src/core/codec/chain.ts';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { packSegments } from '../../../../src/core/codec/packedSegments.ts';
 import { isPlainWithin } from '../../../../src/core/codec/plainSize.ts';
 import { logId, serverId } from '../../../../src/core/ids.ts';
-import { measureRegister, type RegisterLimit } from '../../../../src/core/registerSize.ts';
+import { type Chain, chainDigest, type Segment, trimChain } from '../../../../src/core/native/chain.ts';
+import { measureRegister, type RegisterLimit } from '../../../../src/core/native/registerSize.ts';
 import { aChain } from '../../../support/chains.ts';
 import { longChain, longer, randomUuid } from '../../../support/longChains.ts';
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { toJson } from '../../../../src/core/codec/common.ts';
-import type { Descriptor } from '../../../../src/core/descriptor.ts';
+import type { Descriptor } from '../../../../src/core/native/descriptor.ts';
 import { openFileMetaStore } from '../../../../src/log/metastore/file.ts';
 import { type MetaStoreServer, startMetaStoreServer } from '../../../../src/log/metastore/server.ts';
 import { encodeFrame, FRAME_TYPE } from '../../../../src/log/wire/frames.ts';

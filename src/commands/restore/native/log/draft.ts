@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { positionsIn, union, within, without } from '../../../../core/archive.ts';
-import type { Chain } from '../../../../core/chain.ts';
 import {
   digestSchema,
   type Frozen,
@@ -11,8 +10,9 @@ import {
 } from '../../../../core/codec/common.ts';
 import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
-import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/restoredSegment.ts';
-import { endAfterLoss } from '../../../../core/tail.ts';
+import type { Chain } from '../../../../core/native/chain.ts';
+import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/native/restoredSegment.ts';
+import { endAfterLoss } from '../../../../core/native/tail.ts';
 import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
 import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';

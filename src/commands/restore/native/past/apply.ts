@@ -1,5 +1,5 @@
-import { findSegment } from '../../../../core/chain.ts';
 import { refusal } from '../../../../core/errors.ts';
+import { findSegment } from '../../../../core/native/chain.ts';
 import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
 import { requireRegister } from '../../../../engines/native/cluster.ts';
 import { dropLeftovers } from '../../../../engines/native/restore/leftovers.ts';

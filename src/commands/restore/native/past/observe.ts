@@ -1,11 +1,11 @@
-import type { Chain } from '../../../../core/chain.ts';
-import { lastSegment } from '../../../../core/chain.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { refusal } from '../../../../core/errors.ts';
 import type { LogId } from '../../../../core/ids.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { isRestoredFrom, nameRenamed } from '../../../../core/restorePoint.ts';
-import { refuseIfRestoring } from '../../../../core/restoreStatus.ts';
+import type { Chain } from '../../../../core/native/chain.ts';
+import { lastSegment } from '../../../../core/native/chain.ts';
+import { isRestoredFrom, nameRenamed } from '../../../../core/native/restorePoint.ts';
+import { refuseIfRestoring } from '../../../../core/native/restoreStatus.ts';
 import { logsText } from '../../../../core/text.ts';
 import type { BackedUpCluster } from '../../../../engines/native/cluster.ts';
 import { heldLog } from '../../../../engines/native/observe/observePoint.ts';

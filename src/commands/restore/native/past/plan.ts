@@ -1,7 +1,7 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
-import { describeLogGaps } from '../../../../core/restorePoint.ts';
+import { describeLogGaps } from '../../../../core/native/restorePoint.ts';
 import { listOf, plural } from '../../../../core/text.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';

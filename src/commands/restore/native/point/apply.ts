@@ -6,7 +6,7 @@ import type { ClusterId } from '../../../../core/ids.ts';
 import { clusterId } from '../../../../core/ids.ts';
 import { encodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { isRestoredFrom } from '../../../../core/restorePoint.ts';
+import { isRestoredFrom } from '../../../../core/native/restorePoint.ts';
 import { listed, listOf, logsText } from '../../../../core/text.ts';
 import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
 import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';

@@ -1,8 +1,8 @@
 import { type Span, without } from '../../../../core/archive.ts';
-import type { Chain } from '../../../../core/chain.ts';
 import { sumBy } from '../../../../core/compare.ts';
 import type { LogId } from '../../../../core/ids.ts';
-import { isUncopied } from '../../../../core/restorePoint.ts';
+import type { Chain } from '../../../../core/native/chain.ts';
+import { isUncopied } from '../../../../core/native/restorePoint.ts';
 import { ranges } from '../../../../core/text.ts';
 import type { Cluster } from '../../../../engines/native/cluster.ts';
 import { judge, observeCluster } from '../../../../engines/native/observe/clusterState.ts';

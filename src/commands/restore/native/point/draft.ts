@@ -1,21 +1,21 @@
 import type { Span } from '../../../../core/archive.ts';
 import { digestOf } from '../../../../core/canonical.ts';
-import { lastSegment } from '../../../../core/chain.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { type AcceptedLoss, type Consents, missingFlags, planConsents } from '../../../../core/consent.ts';
 import { type ClusterId, type LogId, type ServerId, clusterId as toClusterId } from '../../../../core/ids.ts';
-import { describeIncomplete, type IncompleteMoment } from '../../../../core/incompleteMoment.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
+import { lastSegment } from '../../../../core/native/chain.ts';
+import { describeIncomplete, type IncompleteMoment } from '../../../../core/native/incompleteMoment.ts';
 import {
   findPointDoubt,
   findPointObstacles,
   isRestoredFrom,
   isUncopied,
-} from '../../../../core/restorePoint.ts';
-import type { RestoreStatus, UnfinishedRestore } from '../../../../core/restoreStatus.ts';
-import { hasStepsLeft } from '../../../../core/restoreStatus.ts';
+} from '../../../../core/native/restorePoint.ts';
+import type { RestoreStatus, UnfinishedRestore } from '../../../../core/native/restoreStatus.ts';
+import { hasStepsLeft } from '../../../../core/native/restoreStatus.ts';
+import { containsCommitQuorum, quorumSystem } from '../../../../core/quorum.ts';
 import { listed, listOf, logsText, ranges } from '../../../../core/text.ts';
 import type { HeldLog, PointState } from '../../../../engines/native/observe/observePoint.ts';
 import type { EmptyServers } from '../../../../engines/native/restore/emptyServers.ts';

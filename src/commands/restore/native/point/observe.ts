@@ -1,12 +1,12 @@
 import { omitUndefined, sumBy } from '../../../../core/compare.ts';
 import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { refusal } from '../../../../core/errors.ts';
-import type { Destination } from '../../../../core/lineage/history.ts';
-import type { ClusterProgress } from '../../../../core/lineage/lineage.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { describeRestoring } from '../../../../core/restoreState.ts';
-import type { KnownRestore, RestoreStatus } from '../../../../core/restoreStatus.ts';
-import { hasStepsLeft } from '../../../../core/restoreStatus.ts';
+import type { Destination } from '../../../../core/native/lineage/history.ts';
+import type { ClusterProgress } from '../../../../core/native/lineage/lineage.ts';
+import { describeRestoring } from '../../../../core/native/restoreState.ts';
+import type { KnownRestore, RestoreStatus } from '../../../../core/native/restoreStatus.ts';
+import { hasStepsLeft } from '../../../../core/native/restoreStatus.ts';
 import { listOf } from '../../../../core/text.ts';
 import type { Cluster } from '../../../../engines/native/cluster.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';

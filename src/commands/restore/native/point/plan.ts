@@ -1,7 +1,7 @@
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { exportLaterCommand } from '../../../../core/restoreState.ts';
+import { exportLaterCommand } from '../../../../core/native/restoreState.ts';
 import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
 import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';

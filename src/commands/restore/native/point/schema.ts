@@ -10,8 +10,8 @@ import {
   storeIdSchema,
 } from '../../../../core/codec/common.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { incompleteMomentSchema } from '../../../../core/incompleteMoment.ts';
-import { progressSchema } from '../../../../core/lineage/lineage.ts';
+import { incompleteMomentSchema } from '../../../../core/native/incompleteMoment.ts';
+import { progressSchema } from '../../../../core/native/lineage/lineage.ts';
 import { planHead, plannedResult } from '../../../../plans/plan.ts';
 import type { NativeCut } from '../../../../repository/native/resolve/needs.ts';
 import { pointNameSchema } from '../../../../repository/restorePoint.ts';

@@ -1,9 +1,9 @@
 import type { Output } from '../../../../cli/app.ts';
-import { describeIncomplete } from '../../../../core/incompleteMoment.ts';
 import { decodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
-import { describeLogGaps } from '../../../../core/restorePoint.ts';
-import { exportLaterCommand, type RestoreState } from '../../../../core/restoreState.ts';
+import { describeIncomplete } from '../../../../core/native/incompleteMoment.ts';
+import { describeLogGaps } from '../../../../core/native/restorePoint.ts';
+import { exportLaterCommand, type RestoreState } from '../../../../core/native/restoreState.ts';
 import {
   inflect,
   listed,

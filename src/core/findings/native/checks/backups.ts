@@ -1,4 +1,4 @@
-import { versionsBehind } from '../../../chain.ts';
+import { versionsBehind } from '../../../native/chain.ts';
 import { findUnsigned, reportUnreadableRepository } from '../../backups.ts';
 import type { Check } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';

@@ -2,7 +2,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import type { DrError } from '../../../errors.ts';
 import { isRunningUnseen } from '../../../evidence.ts';
 import type { LogId, ServerId } from '../../../ids.ts';
-import { type IncompleteMoment, offerIncomplete } from '../../../incompleteMoment.ts';
+import { type IncompleteMoment, offerIncomplete } from '../../../native/incompleteMoment.ts';
 import { inflect, listed, listOf, logsText } from '../../../text.ts';
 import type { Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';

@@ -1,12 +1,12 @@
-import { lastSegment } from '../../../chain.ts';
 import { nextCommand } from '../../../commandLine.ts';
 import { describeRule } from '../../../durability.ts';
-import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../../ensemble.ts';
 import type { ObservedServer } from '../../../evidence.ts';
 import type { LogId } from '../../../ids.ts';
-import { isEnsemble, isHosted } from '../../../logletKinds.ts';
-import { setsThatWouldDecide } from '../../../reconstruct/candidates.ts';
-import { replicaGroups } from '../../../stripes.ts';
+import { lastSegment } from '../../../native/chain.ts';
+import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../../native/ensemble.ts';
+import { isEnsemble, isHosted } from '../../../native/logletKinds.ts';
+import { setsThatWouldDecide } from '../../../native/reconstruct/candidates.ts';
+import { replicaGroups } from '../../../native/stripes.ts';
 import { listed, plural } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';

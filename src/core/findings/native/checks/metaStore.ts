@@ -1,6 +1,6 @@
 import { nextCommand } from '../../../commandLine.ts';
 import { metaStoreTraits } from '../../../metaStoreKinds.ts';
-import { describeWaysForward, measureRegister } from '../../../registerSize.ts';
+import { describeWaysForward, measureRegister } from '../../../native/registerSize.ts';
 import { inflect, listed, plural } from '../../../text.ts';
 import { describeNonVoters, listVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';

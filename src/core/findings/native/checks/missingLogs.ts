@@ -1,7 +1,7 @@
 import { nextCommand } from '../../../commandLine.ts';
-import { sameGeneration } from '../../../generation.ts';
 import type { ServerId, StoreId } from '../../../ids.ts';
-import { findMissingLogs, type MissingLog, type MissingLogs } from '../../../missingLogs.ts';
+import { sameGeneration } from '../../../native/generation.ts';
+import { findMissingLogs, type MissingLog, type MissingLogs } from '../../../native/missingLogs.ts';
 import { inflect, listed, listOf } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState } from '../clusterState.ts';

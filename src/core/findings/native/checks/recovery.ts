@@ -1,6 +1,6 @@
-import type { Chain } from '../../../chain.ts';
 import type { LogId } from '../../../ids.ts';
-import { liveMembers } from '../../../reconstruct/candidates.ts';
+import type { Chain } from '../../../native/chain.ts';
+import { liveMembers } from '../../../native/reconstruct/candidates.ts';
 import {
   exportCommand,
   givenUpIn,
@@ -8,8 +8,8 @@ import {
   listSides,
   lostBeside,
   positionsText,
-} from '../../../reconstruct/holdings.ts';
-import type { LogletInfo } from '../../../reconstruct/logletInfo.ts';
+} from '../../../native/reconstruct/holdings.ts';
+import type { LogletInfo } from '../../../native/reconstruct/logletInfo.ts';
 import { listed } from '../../../text.ts';
 import type { Check } from '../../finding.ts';
 import type { ClusterState } from '../clusterState.ts';

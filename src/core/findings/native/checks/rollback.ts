@@ -1,13 +1,13 @@
 import type { DisplacedEntries } from '../../../archive.ts';
-import { type Chain, endOfSegment, lastSegment } from '../../../chain.ts';
 import { nextCommand } from '../../../commandLine.ts';
 import { largest } from '../../../compare.ts';
 import type { BackedUpLoglet } from '../../../evidence.ts';
 import type { LogId, LogletId, Position } from '../../../ids.ts';
-import { backedUpOf } from '../../../reconstruct/beyondEnd.ts';
-import { exportCommand } from '../../../reconstruct/holdings.ts';
-import { findTrimmedOverruns } from '../../../reconstruct/overrun.ts';
-import { findRolledBackTail, tailAnswers } from '../../../tail.ts';
+import { type Chain, endOfSegment, lastSegment } from '../../../native/chain.ts';
+import { backedUpOf } from '../../../native/reconstruct/beyondEnd.ts';
+import { exportCommand } from '../../../native/reconstruct/holdings.ts';
+import { findTrimmedOverruns } from '../../../native/reconstruct/overrun.ts';
+import { findRolledBackTail, tailAnswers } from '../../../native/tail.ts';
 import { listed, listOf } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';

@@ -4,14 +4,14 @@ import { largest } from '../../../compare.ts';
 import { encodeConsent } from '../../../consent.ts';
 import { isRunningUnseen } from '../../../evidence.ts';
 import type { ServerId } from '../../../ids.ts';
-import type { LogletInfo } from '../../../reconstruct/logletInfo.ts';
+import type { LogletInfo } from '../../../native/reconstruct/logletInfo.ts';
 import {
   isPermanent,
   joined,
   type MissingInterval,
   type SegmentVerdict,
-} from '../../../reconstruct/segments.ts';
-import { ownSpans } from '../../../stripes.ts';
+} from '../../../native/reconstruct/segments.ts';
+import { ownSpans } from '../../../native/stripes.ts';
 import { inflect, listed, plural, ranges } from '../../../text.ts';
 import type { Check } from '../../finding.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from '../clusterState.ts';

@@ -1,6 +1,6 @@
 import { type NextCommand, nextCommand } from '../../../commandLine.ts';
 import type { ServerId } from '../../../ids.ts';
-import { inferTail, tailAnswers } from '../../../tail.ts';
+import { inferTail, tailAnswers } from '../../../native/tail.ts';
 import { inflect, listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';

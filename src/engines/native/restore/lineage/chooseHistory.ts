@@ -1,13 +1,17 @@
 import { DrError, ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
 import type { ClusterId } from '../../../../core/ids.ts';
-import type { Destination, HistoryObservation, ObservedCluster } from '../../../../core/lineage/history.ts';
+import type {
+  Destination,
+  HistoryObservation,
+  ObservedCluster,
+} from '../../../../core/native/lineage/history.ts';
 import {
   chooseHistory,
   findConfigured,
   listToMeasure,
   listWithBackups,
   listWithSameName,
-} from '../../../../core/lineage/history.ts';
+} from '../../../../core/native/lineage/history.ts';
 import { listOf } from '../../../../core/text.ts';
 import { findFirstBackupTime } from '../../../../repository/identity.ts';
 import { isNewStart } from '../../../../repository/native/lineage/newStart.ts';
@@ -21,7 +25,7 @@ import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { isFingerprint } from '../../../../repository/retentionPolicy.ts';
 import { ClusterHistories, type DescribedCluster } from './clusterHistories.ts';
 
-/** Makes the observation from which `core/lineage/history.ts` chooses, and asks the operator if it leaves a choice. */
+/** Makes the observation from which `core/native/lineage/history.ts` chooses, and asks the operator if it leaves a choice. */
 
 export interface Histories extends HistoryObservation {
   /** Its `points` miss later changes of the repository, so they serve only this choice. */

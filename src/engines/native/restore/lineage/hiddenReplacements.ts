@@ -1,9 +1,9 @@
 import { grouped } from '../../../../core/compare.ts';
 import { ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../../core/ids.ts';
-import type { Restore } from '../../../../core/lineage/lineage.ts';
-import { ClusterLineage } from '../../../../core/lineage/lineage.ts';
-import { mayBeRestored, restoredPrefix } from '../../../../core/restorePoint.ts';
+import type { Restore } from '../../../../core/native/lineage/lineage.ts';
+import { ClusterLineage } from '../../../../core/native/lineage/lineage.ts';
+import { mayBeRestored, restoredPrefix } from '../../../../core/native/restorePoint.ts';
 import { endOfPrefix } from '../../../../repository/keyRange.ts';
 import { dataPrefix, logletOfKey } from '../../../../repository/native/data/format.ts';
 import { listRecords, readRecord, toRestore } from '../../../../repository/native/lineage/origins.ts';

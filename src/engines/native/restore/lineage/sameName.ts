@@ -1,4 +1,4 @@
-import { isNewCluster, listLostWithSameName } from '../../../../core/lineage/history.ts';
+import { isNewCluster, listLostWithSameName } from '../../../../core/native/lineage/history.ts';
 import { clustersIn, findFirstBackupTime } from '../../../../repository/identity.ts';
 import { unlessSigned } from '../../../../repository/signed/keyless.ts';
 import type { Cluster } from '../../cluster.ts';

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
-import type { Chain } from '../../../../../src/core/chain.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
+import type { Chain } from '../../../../../src/core/native/chain.ts';
 import { Alarms } from '../../../../../src/engines/common/follow/alarms.ts';
 import type { Inspection, Inspector } from '../../../../../src/engines/common/follow/checks/inspection.ts';
 import {

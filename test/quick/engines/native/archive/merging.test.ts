@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { MERGE_LIMITS, MergePlanner } from '../../../../../src/core/merging.ts';
 import { formatTime } from '../../../../../src/core/moment.ts';
+import { MERGE_LIMITS, MergePlanner } from '../../../../../src/core/native/merging.ts';
 import { backupData } from '../../../../../src/engines/native/backup/backupData.ts';
 import { GRACE_MS } from '../../../../../src/engines/native/backup/pruneData.ts';
 import { prepareDataBackup } from '../../../../../src/engines/native/backup/repairData.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { type Chain, identityOf } from '../../../../../src/core/chain.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
+import { type Chain, identityOf } from '../../../../../src/core/native/chain.ts';
 import { type Alarm, Alarms } from '../../../../../src/engines/common/follow/alarms.ts';
 import { listMetrics } from '../../../../../src/engines/common/follow/metrics.ts';
 import { PointKeeper } from '../../../../../src/engines/common/follow/points.ts';

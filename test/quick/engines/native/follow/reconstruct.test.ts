@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { type Chain, chainDigest } from '../../../../../src/core/chain.ts';
+import { type Chain, chainDigest } from '../../../../../src/core/native/chain.ts';
 import { backupNow } from '../../../../../src/engines/native/backup/backupChains.ts';
 import type { MetaStore } from '../../../../../src/log/metaStore.ts';
 import { Snapshots } from '../../../../../src/repository/native/snapshots/snapshots.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { type Chain, identityOf } from '../../../../../src/core/chain.ts';
 import { logId } from '../../../../../src/core/ids.ts';
+import { type Chain, identityOf } from '../../../../../src/core/native/chain.ts';
 import { EtcdMetaStore } from '../../../../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { aChain, chainVersions, extended } from '../../../../support/chains.ts';
 import { Etcd } from '../../../../support/etcd.ts';

@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { type Chain, identityOf } from '../../../../../src/core/chain.ts';
 import { encodeRegister } from '../../../../../src/core/codec/chain.ts';
 import { DrError } from '../../../../../src/core/errors.ts';
 import { clusterId, logId, storeId } from '../../../../../src/core/ids.ts';
+import { type Chain, identityOf } from '../../../../../src/core/native/chain.ts';
 import { EtcdMetaStore } from '../../../../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { aChain, CLUSTER, chainVersions, extended } from '../../../../support/chains.ts';
 import { base64, Etcd } from '../../../../support/etcd.ts';

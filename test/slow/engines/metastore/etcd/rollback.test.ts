@@ -1,7 +1,7 @@
 import { cp, rm } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { type Chain, identityOf } from '../../../../../src/core/chain.ts';
 import { logId } from '../../../../../src/core/ids.ts';
+import { type Chain, identityOf } from '../../../../../src/core/native/chain.ts';
 import { EtcdBatches } from '../../../../../src/log/metastore/etcd/batching.ts';
 import type { EtcdMetaStore } from '../../../../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { aChain, chainVersions, extended } from '../../../../support/chains.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Chain } from '../../../../../src/core/chain.ts';
 import { logId } from '../../../../../src/core/ids.ts';
+import type { Chain } from '../../../../../src/core/native/chain.ts';
 import { aChain, chainVersions } from '../../../../support/chains.ts';
 import { base64, Etcd } from '../../../../support/etcd.ts';
 import { describeWith } from '../../../../support/programs.ts';

@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { type Chain, identityOf } from '../../../../../src/core/chain.ts';
 import { encodeRegister } from '../../../../../src/core/codec/chain.ts';
 import { clusterId, logId } from '../../../../../src/core/ids.ts';
+import { type Chain, identityOf } from '../../../../../src/core/native/chain.ts';
 import { compareAndSet } from '../../../../../src/log/metastore/zookeeper/compareAndSet.ts';
 import { ZooKeeperRegisters } from '../../../../../src/log/metastore/zookeeper/registers.ts';
 import { dropUnconfirmedWrites } from '../../../../../src/log/metastore/zookeeper/unconfirmed.ts';

@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import type { LogPlan } from '../../../../../src/core/reconstruct/rebuild.ts';
+import type { LogPlan } from '../../../../../src/core/native/reconstruct/rebuild.ts';
 import { CliSandbox } from '../../../../support/cli.ts';
 import { describeWith } from '../../../../support/programs.ts';
 

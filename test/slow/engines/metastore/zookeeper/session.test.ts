@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { EnsembleSplit } from '../../../../../src/core/ensemble.ts';
+import { EnsembleSplit } from '../../../../../src/core/native/ensemble.ts';
 import { zooKeeperOptions } from '../../../../../src/engines/common/credentials.ts';
 import { MAX_REQUEST_BYTES, operationBytes } from '../../../../../src/log/zookeeper/operations.ts';
 import { freePorts } from '../../../../../src/system/network.ts';

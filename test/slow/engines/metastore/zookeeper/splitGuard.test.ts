@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { EnsembleSplit } from '../../../../../src/core/ensemble.ts';
+import { EnsembleSplit } from '../../../../../src/core/native/ensemble.ts';
 import type { ServerStatus } from '../../../../../src/log/zookeeper/serverStatus.ts';
 import { SplitGuard } from '../../../../../src/log/zookeeper/splitGuard.ts';
 

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Entry } from '../../../../../src/core/chain.ts';
 import { crc32c } from '../../../../../src/core/codec/common.ts';
-import type { Descriptor } from '../../../../../src/core/descriptor.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import { type LogletId, serverId } from '../../../../../src/core/ids.ts';
 import { LIMITS } from '../../../../../src/core/limits.ts';
+import type { Entry } from '../../../../../src/core/native/chain.ts';
+import type { Descriptor } from '../../../../../src/core/native/descriptor.ts';
 import type { Session } from '../../../../../src/log/loglets/zookeeper/chunks.ts';
 import { ZooKeeperStore } from '../../../../../src/log/loglets/zookeeper/zooKeeperStore.ts';
 import type { AppendOutcome, LogServer } from '../../../../../src/log/logServer.ts';

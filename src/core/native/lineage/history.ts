@@ -1,0 +1,166 @@
+import type { ClusterId } from '../../ids.ts';
+import { DAY_MS } from '../../quantities.ts';
+import { listOf } from '../../text.ts';
+import type { ClusterLineage, ClusterProgress } from './lineage.ts';
+
+/** Decides which cluster's history a restore continues, and which clusters it replaces (protocol §10). */
+
+/** The cluster that the configuration describes, and what the operator has said about it. */
+export interface Destination {
+  readonly clusterId: ClusterId;
+  readonly name?: string | undefined;
+  /** The configuration is that of a lost cluster, so the backups of unrelated clusters are not considered. */
+  readonly isLost?: boolean | undefined;
+  /** The id that the configuration had before an unfinished restore, which the repository may not know of. */
+  readonly formerId?: ClusterId | undefined;
+  readonly asCopy?: boolean | undefined;
+  /** The id of the cluster whose history the operator has chosen, or its beginning. */
+  readonly from?: string | undefined;
+}
+
+/** `entries` counts only those in moments, unless `listToMeasure` names the cluster. */
+export interface ObservedCluster extends ClusterProgress {
+  readonly name: string | undefined;
+  /** It has a moment or a restore point. */
+  readonly hasCuts: boolean;
+}
+
+/** The native clusters of a repository, as they matter to a destination. */
+export interface HistoryObservation {
+  readonly destination: Partial<Destination>;
+  readonly lineage: ClusterLineage;
+  readonly clusters: ReadonlyMap<ClusterId, ObservedCluster>;
+  /** Present if the configured cluster shares its name with another one, and was neither restored nor declared a new start. */
+  readonly unlinked?: { readonly clusterId: ClusterId; readonly firstBackupAt: number | undefined };
+}
+
+/** Lists the clusters whose history may be meant. With more than one, the operator must choose. */
+export function chooseHistory(observed: HistoryObservation): ClusterId[] {
+  const recorded = chooseByRecords(observed);
+  const configured = listOwn(observed).find((id) => id === observed.unlinked?.clusterId);
+  const lost = configured
+    ? listLostWithSameName(observed, observed.clusters.get(configured)?.lastAt ?? 0)
+    : [];
+  return [...new Set([...recorded, ...lost])];
+}
+
+function chooseByRecords(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const isNamed = (id: ClusterId): boolean =>
+    destination.name !== undefined && clusters.get(id)?.name === destination.name;
+  const configured = findConfigured(observed);
+  if (configured === undefined) {
+    const all = filterRestorable(observed, listWithBackups(observed));
+    const originals = all.filter((id) => !lineage.isCopy(id));
+    const named = destination.asCopy ? [] : all.filter(isNamed);
+    // A replacement may have another name.
+    const namedOriginals = filterRestorable(observed, lineage.withReplacements(originals.filter(isNamed)));
+    return [namedOriginals, named, originals].find(({ length }) => length > 0) ?? all;
+  }
+  const originals = filterRestorable(observed, lineage.listOriginals(configured));
+  // Repeating the command that made a copy refreshes it.
+  if (destination.asCopy && originals.length > 0) return originals;
+  // A rehearsal may have left its id in the configuration of production.
+  return [...originals.filter(isNamed), ...listOwn(observed)];
+}
+
+/** Finds the cluster that the configuration stands for. An unfinished restore has not changed that. */
+export function findConfigured({
+  lineage,
+  clusters,
+  destination,
+}: HistoryObservation): ClusterId | undefined {
+  const { clusterId, isLost, formerId } = destination;
+  const isKnown = (id: ClusterId) => isLost || clusters.get(id)?.hasCuts || lineage.findRestore(id);
+  const ids = new Set(formerId ? [formerId] : listOf(clusterId).filter(isKnown));
+  for (const id of ids) {
+    const restore = lineage.findRestore(id);
+    if (restore?.isFinished !== false) return id;
+    if (restore.formerId !== undefined) ids.add(restore.formerId);
+  }
+  return undefined;
+}
+
+/** Lists the candidates among the configured cluster and its replacements. */
+function listOwn(observed: HistoryObservation): ClusterId[] {
+  return filterRestorable(observed, observed.lineage.withReplacements(listOf(findConfigured(observed))));
+}
+
+/** Lists the clusters that have a cut, and their replacements. */
+export function listWithBackups({ lineage, clusters }: HistoryObservation): ClusterId[] {
+  return lineage.withReplacements([...clusters.keys()].filter((id) => clusters.get(id)?.hasCuts));
+}
+
+/** Selects the candidates that have a cut, or stand for the one from which they were restored. */
+function filterRestorable({ lineage, clusters }: HistoryObservation, ids: readonly ClusterId[]): ClusterId[] {
+  const candidates = lineage.filterCandidates(ids, clusters);
+  return candidates.filter((id) => clusters.get(id)?.hasCuts || lineage.findRestore(id));
+}
+
+/** Lists the candidates that have the destination's name, and are not copies. */
+export function listWithSameName(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const named = listWithBackups(observed).filter(
+    (id) => destination.name && clusters.get(id)?.name === destination.name,
+  );
+  return lineage.filterCandidates(named, clusters).filter((id) => !lineage.isCopy(id));
+}
+
+/** An operator who has used a new cluster for a week knows that the earlier entries are missing. */
+export function isNewCluster(firstBackupAt: number | undefined, now: number): boolean {
+  return now - (firstBackupAt ?? now) < 7 * DAY_MS;
+}
+
+/**
+ * After a total loss, automation may set up a cluster with the same name and a new id, which no restore links to the
+ * lost one. If the configured cluster is new at `now`, this lists the clusters with its name
+ * whose backups ended before its own began.
+ */
+export function listLostWithSameName(observed: HistoryObservation, now: number): ClusterId[] {
+  const { lineage, clusters, unlinked } = observed;
+  if (unlinked === undefined || !isNewCluster(unlinked.firstBackupAt, now)) return [];
+  const own = lineage.withReplacements([unlinked.clusterId]);
+  return listWithSameName(observed).filter((id) => {
+    // A restored cluster may have been lost before its first moment.
+    const activeUntil = Math.max(clusters.get(id)?.lastAt ?? 0, lineage.findRestore(id)?.restoredAt ?? 0);
+    return !own.includes(id) && activeUntil <= (unlinked.firstBackupAt ?? now);
+  });
+}
+
+/**
+ * Lists the clusters that a restore of `history` replaces. It replaces those that the configuration stands for,
+ * and those that have its name. Only the clusters that the operator could choose from are included, so that a
+ * restore never decides against a candidate that the operator has not seen.
+ */
+export function listReplaced(observed: HistoryObservation, history: ClusterId): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  if (destination.asCopy) return [];
+  const own = listOwn(observed);
+  const related = lineage.listConnected(history);
+  const isOwn = own.some((id) => related.includes(id));
+  const hasSameName = clusters.get(history)?.name === destination.name;
+  const offered = chooseHistory(observed).filter((id) => related.includes(id));
+  const passedOver = lineage.filterCandidates(
+    [...lineage.listAllReplacements(history), ...offered],
+    clusters,
+  );
+  const replaced = new Set(isOwn || hasSameName ? [history, ...passedOver, ...own] : own);
+  return [...replaced].filter((id) => destination.isLost || id !== destination.clusterId);
+}
+
+/**
+ * Lists the clusters whose entries must be counted exactly, which costs a listing of their data. The count matters
+ * only for a replaced cluster that the choice may consider, because new entries make it a candidate again.
+ */
+export function listToMeasure(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const configured = findConfigured(observed);
+  const isConsidered = (id: ClusterId): boolean => {
+    if (configured === undefined || id === configured) return true;
+    if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
+    if (lineage.listConnected(configured).includes(id)) return false;
+    return clusters.get(id)?.name === destination.name || lineage.listOriginals(configured).includes(id);
+  };
+  const considered = lineage.withReplacements([...clusters.keys()].filter(isConsidered));
+  return considered.filter((id) => lineage.listDirectReplacements(id).length > 0);
+}
