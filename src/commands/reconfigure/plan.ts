@@ -6,13 +6,13 @@ import { placementText } from '../../engines/native/reconfigure/placement.ts';
 import { refuseByDecision } from '../../plans/flow.ts';
 import { planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
-import type { LogVerb } from '../shared/severalLogs.ts';
+import type { LogCommand } from '../shared/severalLogs.ts';
 import { applyReconfigure, reconfigureSteps } from './apply.ts';
 import { draftReconfigure, type ReconfigurePlan, type ReconfigureResult } from './draft.ts';
 
 export const planReconfigure = planner(draftReconfigure, reconfigureSteps);
 
-export const reconfigureKind: LogVerb<ReconfigurePlan, ReconfigureResult> = {
+export const reconfigureKind: LogCommand<ReconfigurePlan, ReconfigureResult> = {
   steps: reconfigureSteps,
   command: 'reconfigure',
   summary: reconfigureSummary,

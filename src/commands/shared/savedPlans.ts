@@ -25,7 +25,7 @@ import { sealPlanSchema } from '../seal/native/draft.ts';
 import { endLogPlanSchema } from '../seal/restate/draft.ts';
 import { abandonPlanSchema, promotePlanSchema } from '../standby/schema.ts';
 import type { App } from './app.ts';
-import { type LogVerb, severalLogsKind } from './severalLogs.ts';
+import { type LogCommand, severalLogsKind } from './severalLogs.ts';
 import { type LogPlan, severalLogsResultSchema, severalLogsShape } from './severalLogsPlan.ts';
 
 const severalLogsPlanSchema = z.strictObject({
@@ -109,7 +109,7 @@ const KINDS: Kinds = {
  */
 export async function loadKind<P extends AnyPlan>(plan: P): Promise<PlanKind<P, never>> {
   const kind = await KINDS[plan.kind === 'several-logs' ? plan.command : plan.kind]();
-  return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogVerb<LogPlan>) : kind) as PlanKind<
+  return (plan.kind === 'several-logs' ? severalLogsKind(kind as LogCommand<LogPlan>) : kind) as PlanKind<
     P,
     never
   >;

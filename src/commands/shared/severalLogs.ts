@@ -37,7 +37,7 @@ export function requireLogNames(names: readonly string[], options: Options<'seal
 }
 
 /** A command that can be given several logs. */
-export interface LogVerb<P extends LogPlan, Result = unknown> extends NativePlanKind<P> {
+export interface LogCommand<P extends LogPlan, Result = unknown> extends NativePlanKind<P> {
   readonly command: SeveralLogsPlan['command'];
   summary(plan: P): string;
   readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
@@ -55,7 +55,7 @@ export async function planForLogs<P extends LogPlan>(
   connection: Connection,
   request: {
     readonly names: readonly string[];
-    readonly kind: LogVerb<P>;
+    readonly kind: LogCommand<P>;
     readonly isAsRequested?: (last: Segment) => boolean;
   },
   options: Options<'seal' | 'reconfigure'>,
@@ -182,7 +182,7 @@ const APPLIED_AT_ONCE = 8;
  * the log itself is healthy.
  */
 export async function applySeveral<P extends LogPlan>(
-  verb: LogVerb<P>,
+  verb: LogCommand<P>,
   { cluster, plan, journal }: Applying<SeveralLogsPlan<P>>,
 ): Promise<SeveralLogsResult[]> {
   const warnings: string[] = [];
@@ -205,7 +205,7 @@ export async function applySeveral<P extends LogPlan>(
 }
 
 async function applyPart<P extends LogPlan>(
-  verb: LogVerb<P>,
+  verb: LogCommand<P>,
   input: Applying<P>,
 ): Promise<SeveralLogsResult> {
   const { logId } = input.plan;
@@ -224,7 +224,7 @@ async function applyPart<P extends LogPlan>(
   }
 }
 
-export function severalLogsKind<P extends LogPlan>(verb: LogVerb<P>): NativePlanKind<SeveralLogsPlan<P>> {
+export function severalLogsKind<P extends LogPlan>(verb: LogCommand<P>): NativePlanKind<SeveralLogsPlan<P>> {
   return {
     steps: ({ logs }) => ({
       steps: logs.filter(hasWork).flatMap((log) => forLog(log.logId, verb.steps(log).steps)),

@@ -79,7 +79,7 @@ test('does not call a resumed run refused, even if it fails before it reaches it
 test('no error that a run can throw spells out that nothing was changed, because the run could not withdraw it', () => {
   const src = new URL('../../../src/', import.meta.url);
   const files = readdirSync(src, { recursive: true, encoding: 'utf8' }).filter((file) =>
-    /^(verbs|plans|engines|log|repository)\/.*\.ts$/.test(file),
+    /^(commands|plans|engines|log|repository)\/.*\.ts$/.test(file),
   );
   const spelled = /message:\s*[`'"].*Nothing was (changed|written)\./;
   expect(files.length).toBeGreaterThan(100);

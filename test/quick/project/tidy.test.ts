@@ -18,7 +18,7 @@ const LAYERS = [
   'engines',
   'cli',
   'plans',
-  'verbs',
+  'commands',
   'guide',
   'lab',
 ];
@@ -47,7 +47,7 @@ const INNER_LAYERS = {
     'observe/',
     'registers/',
     'reconfigure/',
-    'load/',
+    'restore/',
     'backup/',
     'verify/',
     'archive/',
@@ -64,7 +64,7 @@ const INNER_LAYERS = {
     'registers/',
     'observe/',
     'moments/',
-    'load/',
+    'restore/',
     'archive/',
     'backup/',
     'history/',
@@ -93,7 +93,7 @@ const QUIET: Readonly<Record<string, readonly string[]>> = {
   'src/engines/restate/follow': ['zod'],
   'src/engines/restate/standby': ['zod'],
   'src/engines/metastore/newCluster': ['zod'],
-  'src/verbs': ['zod'],
+  'src/commands': ['zod'],
   'src/guide': ['zod', 'yaml', 'node:crypto'],
 };
 
@@ -148,10 +148,10 @@ const BANS: readonly {
 ];
 
 /**
- * What a verb offers to other verbs: the functions in its `index.ts`, and the schemas of its plans and
+ * What a command offers to other commands: the functions in its `index.ts`, and the schemas of its plans and
  * results.
  */
-const ENTRY_POINT = /^src\/verbs\/[^/]+\/index\.ts$/;
+const ENTRY_POINT = /^src\/commands\/[^/]+\/index\.ts$/;
 const DOCUMENTS = /\/(schema|results?)\.ts$/;
 
 const MAX_LINES = 400;
@@ -229,10 +229,12 @@ test('there are no import cycles, including type imports', () => {
   expect(cycles()).toEqual([]);
 });
 
-test('a verb imports only the entry point and the published documents of another verb', () => {
+test('a command imports only the entry point and the published documents of another command', () => {
   const internal = files.flatMap((file) =>
     (imports.get(file) ?? [])
-      .filter((target) => verbOf(file) && verbOf(target) && verbOf(file) !== verbOf(target))
+      .filter(
+        (target) => findCommand(file) && findCommand(target) && findCommand(file) !== findCommand(target),
+      )
       .filter((target) => !ENTRY_POINT.test(target) && !DOCUMENTS.test(target))
       .map((target) => `${file} imports ${target}`),
   );
@@ -243,25 +245,29 @@ test('file names are in camel case', () => {
   expect(files.filter((file) => !/\/[a-z][a-zA-Z0-9]*\.ts$/.test(file))).toEqual([]);
 });
 
-test('no two verbs import each other, directly or through others', () => {
+test('no two commands import each other, directly or through others', () => {
   const calls = new Map<string, Set<string>>();
   for (const [file, targets] of imports) {
-    const verb = verbOf(file);
-    if (verb === undefined) continue;
-    const others = targets.flatMap((target) => verbOf(target) ?? []).filter((other) => other !== verb);
-    calls.set(verb, new Set([...(calls.get(verb) ?? []), ...others]));
+    const command = findCommand(file);
+    if (command === undefined) continue;
+    const others = targets
+      .flatMap((target) => findCommand(target) ?? [])
+      .filter((other) => other !== command);
+    calls.set(command, new Set([...(calls.get(command) ?? []), ...others]));
   }
   expect(calls.size).toBeGreaterThan(10);
   // A set's iterator also visits what is added on the way, so this computes the transitive closure.
   for (const reached of calls.values())
-    for (const verb of reached) for (const next of calls.get(verb) ?? []) reached.add(next);
-  expect([...calls].filter(([verb, reached]) => reached.has(verb)).map(([verb]) => verb)).toEqual([]);
+    for (const command of reached) for (const next of calls.get(command) ?? []) reached.add(next);
+  expect([...calls].filter(([command, reached]) => reached.has(command)).map(([command]) => command)).toEqual(
+    [],
+  );
 });
 
 test('only the step runner journals the steps of a plan, so no step can run unless the plan lists it', () => {
   const journaling = files.filter(
     (file) =>
-      /^src\/(verbs|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
+      /^src\/(commands|plans|engines)\//.test(file) && /journal\s*\.step\b/.test(code(texts.get(file) ?? '')),
   );
   expect(journaling).toEqual(['src/plans/steps.ts']);
 });
@@ -279,7 +285,7 @@ test('the drafts of plans depend only on pure modules', () => {
   // A `plan.ts` beside a `draft.ts` adds the steps, which have effects. Any other one holds the draft itself.
   const addsSteps = (file: string) => file.endsWith('/plan.ts') && texts.has(join(dirname(file), 'draft.ts'));
   const plans = files.filter(
-    (file) => /^src\/verbs\/.*(Plan|\/plan|\/draft)\.ts$/.test(file) && !addsSteps(file),
+    (file) => /^src\/commands\/.*(Plan|\/plan|\/draft)\.ts$/.test(file) && !addsSteps(file),
   );
   expect(plans.length).toBeGreaterThan(0);
   const reached = plans.flatMap((plan) => [...closure(plan)].map((file) => [plan, file] as const));
@@ -299,7 +305,7 @@ test('no file except a catalogue exceeds the line limit', () => {
   );
 });
 
-test("no file except a verb's entry point consists only of re-exports", () => {
+test("no file except a command's entry point consists only of re-exports", () => {
   const barrels = files.filter((file) => {
     const statements = code(texts.get(file) ?? '')
       .split('\n')
@@ -323,8 +329,8 @@ function layerOf(file: string): number {
   return index < 0 ? LAYERS.length : index;
 }
 
-function verbOf(file: string): string | undefined {
-  return /^src\/verbs\/([^/]+)\//.exec(file)?.[1];
+function findCommand(file: string): string | undefined {
+  return /^src\/commands\/(?!shared\/)([^/]+)\//.exec(file)?.[1];
 }
 
 function quietIn(file: string): readonly string[] | undefined {

@@ -7,14 +7,14 @@ import { anyOfText } from '../../../core/text.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { planner } from '../../../plans/steps.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
-import type { LogVerb } from '../../shared/severalLogs.ts';
+import type { LogCommand } from '../../shared/severalLogs.ts';
 import { applySeal, sealSteps } from './apply.ts';
 import { draftSeal, type SealPlan } from './draft.ts';
 import { sealedText, sealSummary, sealText } from './text.ts';
 
 export const planSeal = planner(draftSeal, sealSteps);
 
-export const sealKind: LogVerb<SealPlan, SealStep> = {
+export const sealKind: LogCommand<SealPlan, SealStep> = {
   steps: sealSteps,
   command: 'seal',
   summary: sealSummary,

@@ -69,7 +69,7 @@ test('every source path that a page names exists', () => {
       (file) => `/${folder}/${file}`,
     ),
   );
-  const sourcePath = /`([\w./-]+\.ts|(?:src|test|core|log|engines|plans|verbs)\/[\w./-]+\/)`/g;
+  const sourcePath = /`([\w./-]+\.ts|(?:src|test|core|log|engines|plans|commands)\/[\w./-]+\/)`/g;
   const missing = pages.flatMap((page) =>
     [...readProse(page).matchAll(sourcePath)]
       .map(([, path = '']) => path.replace(/\/$/, ''))
