@@ -67,11 +67,6 @@ export const ADVICE_MUTATIONS: readonly Mutation[] = [
     edits: [{ code: 'ensembleSplit, ensembleDegraded,', instead: 'ensembleDegraded,' }],
   },
   {
-    name: 'trim away the segment that stops an old client before it seals',
-    profiles: ['mixed'],
-    edits: [{ code: '(at >= lineageStart && nodeset[0]?.stripe !== undefined)', instead: 'false' }],
-  },
-  {
     name: 'take a register for current although a store has recorded a later trim',
     profiles: ['mixed'],
     edits: [{ code: 'isTrimmedAhead(trim, register)', instead: 'false' }],

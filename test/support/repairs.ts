@@ -21,7 +21,10 @@ export async function planned(ops: Cluster, ...replace: string[]): Promise<Repai
   const observed = await observeCluster(ops);
   const cluster = { id: ops.clusterId, name: ops.name };
   const plan = planRepair({ cluster, observed, replace: replace.map(serverId) });
-  return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan as RepairPlan;
+  return decodePlanFile(
+    'plan.json',
+    encodePlanFile({ plan, evidence: NO_EVIDENCE, targetMetaStore: 'registers' }),
+  ).plan as RepairPlan;
 }
 
 export async function repair(ops: Cluster, ...replace: string[]) {

@@ -187,7 +187,10 @@ export class RestoredSite {
       acceptLoss: new Set(),
       ...options,
     });
-    return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan;
+    return decodePlanFile(
+      'plan.json',
+      encodePlanFile({ plan, evidence: NO_EVIDENCE, targetMetaStore: 'registers' }),
+    ).plan;
   }
 
   async apply(plan, wrap?) {

@@ -23,7 +23,6 @@ it.each([
     ['--choose-side'],
   ],
   ['force-new-cluster --partitions x --check-entries 0', ['--partitions'], ['--check-entries']],
-  ['seal 1 --lost s1', ['--lost'], []],
   ['verify --probe', ['--probe'], []],
   ['backup --follow --no-verify-after-upload', [], ['--no-verify-after-upload']],
   ['backup --data', [], []],

@@ -185,16 +185,16 @@ describe('a plan', () => {
     expect((await run('apply edited.json --yes')).stderr).toContain('E_BAD_PLAN');
   });
 
-  test('is applied, and shown with its MetaStore, if an earlier release saved it without one', async () => {
+  test('is refused if an earlier release saved it without its MetaStore', async () => {
     await run('reconfigure 1 --plan-out new.json');
     const {
-      targetMetaStore,
+      targetMetaStore: __,
       fileDigest: _,
       ...old
     } = JSON.parse(await readFile(join(dir, 'new.json'), 'utf8'));
     await writeFile(join(dir, 'old.json'), JSON.stringify({ ...old, fileDigest: digestOf(old) }));
     const { code, stderr } = await run('apply old.json --yes');
-    expect(code).toBe(0);
-    expect(stderr).toContain(`Target MetaStore: ${targetMetaStore}`);
+    expect(code).toBe(4);
+    expect(stderr).toMatch(/E_UNKNOWN_VERSION.*Plan again/s);
   });
 });

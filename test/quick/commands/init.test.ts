@@ -164,12 +164,9 @@ describe('no flag is dropped silently', () => {
     expect(dropped).toEqual([]);
   });
 
-  test('a flag that earlier releases ignored causes a warning, and the file is still written', async () => {
-    const ignored = { etcd: ['http://etcd:2379'], clusterId: '1', repoRegion: 'r1' };
-    const values = { name: 'lab', metastore: 'registers', address: SERVER.url, ...ignored };
-    const { config, warnings } = await runInit(values);
-    expect(config.cluster.name).toBe('lab');
-    expect(warnings.map((warning) => warning.split(' ')[0])).toEqual(Object.keys(ignored).map(toFlag));
+  test('a flag of another mode is refused', async () => {
+    const values = { name: 'lab', metastore: 'registers', address: SERVER.url, etcd: ['http://etcd:2379'] };
+    await expect(runInit(values)).rejects.toThrow('--etcd applies only to Restate');
   });
 
   test('--repo-endpoint and --repo-region reach the repository section, which stays last', async () => {

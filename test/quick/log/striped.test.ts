@@ -3,9 +3,8 @@ import { assess } from '../../../src/commands/assess/native.ts';
 import { packSegments, unpackSegments } from '../../../src/core/codec/packedSegments.ts';
 import type { ServerId } from '../../../src/core/ids.ts';
 import { serverId } from '../../../src/core/ids.ts';
-import { LIMITS } from '../../../src/core/limits.ts';
 import type { Chain } from '../../../src/core/native/chain.ts';
-import { lastSegment } from '../../../src/core/native/chain.ts';
+import { identityOf, lastSegment } from '../../../src/core/native/chain.ts';
 import { judgeLoglet } from '../../../src/core/placement/tolerance.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
@@ -44,25 +43,28 @@ async function stripedLog(layout: typeof SHARED | typeof SEPARATE) {
   return { cluster, log, segment, sequencers, ops, archive, chain, codes };
 }
 
-test('a trim and a rebuild keep separate stripes in the chain while the last lineage names them', async () => {
+test.each([
+  ['is dropped by a trim', false],
+  ['does no harm in a register of 0.8.0, which kept it', true],
+])('a trimmed segment with separate stripes %s', async (_, isKept) => {
   const { cluster, log, ops, chain, codes } = await stripedLog(SEPARATE);
-  const indexes = ({ segments }: Chain) => segments.map(({ index }) => index);
   await log.reconfigure({ kind: 'native' });
   await log.append(payloads('a', 'b', 'c', 'd'));
+  const { segments } = await chain();
   await log.trim(8n);
-  expect(indexes(await chain())).toEqual([1, 2]);
+  const trimmed = await chain();
+  expect(trimmed.segments.map(({ index }) => index)).toEqual([2]);
+  if (isKept) {
+    const kept = { ...trimmed, version: trimmed.version + 1, segments: segments.slice(-2) };
+    expect(await cluster.metaStore.compareAndSet(LOG, identityOf(trimmed), kept)).toMatchObject({
+      outcome: 'installed',
+    });
+    await log.reconfigure();
+  }
   expect(await codes()).toEqual([]);
   expect((await verify(ops)).problems).toEqual([]);
-  expect((await planned(ops)).logs).toMatchObject([
-    { verdict: 'proven', chain: { segments: { length: 2 } } },
-  ]);
-  for (let count = 1; count < LIMITS.lineageLength; count += 1) await log.reconfigure();
-  await log.trim(9n);
-  expect(indexes(await chain())[0]).toBe(1);
-  await log.reconfigure();
-  await log.trim(10n);
-  expect(indexes(await chain())[0]).toBe(2);
-  expect(await texts(cluster.client())).toEqual(['d']);
+  expect((await planned(ops)).logs).toMatchObject([{ verdict: 'proven', decision: 'nothing to do' }]);
+  expect(await texts(cluster.client())).toEqual(['b', 'c', 'd']);
 });
 
 describe.each([

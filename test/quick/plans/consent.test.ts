@@ -29,7 +29,7 @@ test.each(['--accept-anything', '--accept-loss', '--destroyed s1', 'destroyed', 
       return decodeSavedPlan(
         schema as never,
         'plan.json',
-        encodePlanFile({ plan: plan as never, evidence: NO_EVIDENCE }),
+        encodePlanFile({ plan: plan as never, evidence: NO_EVIDENCE, targetMetaStore: 'registers' }),
       );
     };
     expect(read('--destroyed').plan.needs).toEqual(['--destroyed']);

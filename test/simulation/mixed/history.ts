@@ -9,7 +9,6 @@ import type { RunRecord } from '../run.ts';
 import type { World } from '../sim/world.ts';
 import { MixedCluster } from './cluster.ts';
 import { endWithDisaster } from './endings.ts';
-import { checkOldClient } from './oldClient.ts';
 import { findInformed, planForDisasters } from './plans.ts';
 import { acceptLoss, rebuild, retireSome } from './recoveries.ts';
 
@@ -27,7 +26,6 @@ export async function liveThroughMixedHistory(world: World): Promise<RunRecord> 
   await cluster.append(cluster.rng.between(1, 3));
   for (let n = 0; n < world.scenario.mixedSteps; n += 1) {
     await cluster.rng.pick(STEPS)(cluster);
-    checkOldClient(cluster);
   }
   await planForDisasters(cluster);
   await endWithDisaster(cluster);

@@ -1,4 +1,4 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { drillResultSchema } from '../../../src/lab/drill/result.ts';
@@ -71,6 +71,32 @@ describe.each(RELEASES)('data stored by %s', (release) => {
       { seed: 2, ok: true },
     ]);
   });
+});
+
+test('a run of an old release is not resumed, and changes nothing', async () => {
+  const operator = await startFixture('dda11f9d', 'rebuild-killed');
+  const { runs } = await operator.json('runs list');
+  const { runId } = runs.findLast(({ state }) => state === 'killed');
+  expect((await operator.run(`runs resume ${runId}`, 4)).stderr).toMatch(/E_UNKNOWN_VERSION.*Plan again/s);
+  expect((await operator.json('runs list')).runs).toEqual(runs);
+});
+
+test.each([
+  ['--two-person', (saved) => ({ ...saved, options: { twoPerson: true } })],
+  [
+    'a finding code of 0.1.0',
+    (saved) => ({ ...saved, playbook: { ...saved.playbook, appliesWhen: { finding: ['BACKUP_NONE'] } } }),
+  ],
+])('a playbook run with %s is reported, but not resumed', async (_, change) => {
+  const operator = await openFixture('bf3ed296', 'damaged');
+  const runs = join(operator.dir, 'state/playbooks/runs');
+  const [runId] = await readdir(runs);
+  const file = join(runs, runId, 'plan.json');
+  await writeFile(file, JSON.stringify(change(JSON.parse(await readFile(file, 'utf8')))));
+  expect((await operator.run(`playbook report ${runId}`)).stdout).toContain('KILLED');
+  expect((await operator.run(`playbook resume ${runId}`, 4)).stderr).toContain(
+    'was begun by another version',
+  );
 });
 
 test.each(listWriters('crashed'))(

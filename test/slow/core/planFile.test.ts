@@ -38,7 +38,7 @@ async function planOnCluster() {
     planAdmit({ ...about, repositoryKnows: false }),
     planRetire({ ...about, consent }),
   ];
-  return plans.map((plan) => ({ plan, evidence }));
+  return plans.map((plan) => ({ plan, evidence, targetMetaStore: 'registers' }));
 }
 
 it('round-trips the plans of a cluster with their evidence', async () => {
@@ -56,7 +56,7 @@ it('reads a rebuild plan that has a conditional step', async () => {
     renew: true,
   });
   expect(plan.actions.map(({ when }) => when)).toContain('if needed');
-  const kept = { plan, evidence: NO_EVIDENCE };
+  const kept = { plan, evidence: NO_EVIDENCE, targetMetaStore: 'registers' };
   expect(decodePlanFile('a file', encodePlanFile(kept))).toEqual(kept);
 });
 

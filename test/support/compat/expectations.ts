@@ -15,6 +15,7 @@ export async function expectRuns(operator: Operator) {
   expect(runs.map(({ state }: { state: string }) => state)).toEqual(
     expect.arrayContaining(['done', 'killed']),
   );
+  // A plan in a format from before 0.8.0 is shown as it was stored.
   for (const { runId } of runs)
-    expect((await operator.run(`runs show ${runId}`)).stdout).toContain('What will be done');
+    expect((await operator.run(`runs show ${runId}`)).stdout).toMatch(/What will be done|"actions": \[/);
 }

@@ -150,7 +150,7 @@ function planFile(plan: AnyPlan): Document {
   return {
     name: `plan file of ${plan.kind}`,
     form: 'json',
-    sound: Buffer.from(encodePlanFile({ plan, evidence: NO_EVIDENCE })),
+    sound: Buffer.from(encodePlanFile({ plan, evidence: NO_EVIDENCE, targetMetaStore: 'registers' })),
     read: (bytes) => decodePlanFile('plan.json', text(bytes)),
     digest: true,
   };

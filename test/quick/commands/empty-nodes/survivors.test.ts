@@ -216,7 +216,7 @@ describe('a run', () => {
     const plan = await planFor(context, { acceptLoss: ['0'] });
     expect((await resumeAt('save the survivors', plan, context)).error).toBeUndefined();
     expect(await describeUnread(context, String(FINGERPRINT), 75)).toEqual([
-      expect.stringMatching(/n1 was set aside UNREAD.*log 0/),
+      expect.stringMatching(/n1 was set aside UNREAD.*could not be archived/),
     ]);
     expect(await describeUnread(context, String(FINGERPRINT), context.clock.now() + 1_000)).toEqual([]);
   });
@@ -233,7 +233,7 @@ test('the plan and the result of a restore report the data that was set aside un
   const source = { repository: 'memory:', fingerprint: '7', base: { id: RUN, at: 1 } };
   const selection = { at: 1, proof: 'messages', source, logs: [], replication: { node: 1 }, warnings: [] };
   const plan = planRestoreCluster(
-    selection,
+    { ...selection, services: {} },
     { nodes: [{ address: 'http://n1/', state: 'empty' }], problems: [] },
     {
       cluster: { name: 'lab', id: '7' },

@@ -64,7 +64,10 @@ async function planned(cluster: Cluster): Promise<RepairPlan> {
     observed: await observeCluster(cluster),
   });
   // Encode and decode the plan, as if it had been saved to a file and read by `apply`.
-  return decodePlanFile('plan.json', encodePlanFile({ plan, evidence: NO_EVIDENCE })).plan as RepairPlan;
+  return decodePlanFile(
+    'plan.json',
+    encodePlanFile({ plan, evidence: NO_EVIDENCE, targetMetaStore: 'registers' }),
+  ).plan as RepairPlan;
 }
 
 function apply(cluster: Cluster, plan: RepairPlan, journal = newJournal(cluster)) {

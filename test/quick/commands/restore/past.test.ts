@@ -31,7 +31,11 @@ async function plan(site: RestoredSite, wanted: string, request = {}) {
   const observed = await observePast(site.open().cluster, { source: LOG, logId: PAST, wanted, ...request });
   return decodePlanFile(
     'plan.json',
-    encodePlanFile({ plan: planRestoreAs(observed, new Set()), evidence: NO_EVIDENCE }),
+    encodePlanFile({
+      plan: planRestoreAs(observed, new Set()),
+      evidence: NO_EVIDENCE,
+      targetMetaStore: 'registers',
+    }),
   ).plan;
 }
 

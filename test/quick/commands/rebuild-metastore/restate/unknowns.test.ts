@@ -30,17 +30,4 @@ describe('an unknown setting that is found when a plan is applied', () => {
       changes({ code: 'PARTITION_TABLE', guess: '24' }, { code: 'PARTITION_TABLE', guess: '12' }),
     ).toEqual(['the guess for the table is now 12, not 24']);
   });
-
-  test.each([
-    ['features and locations of the nodes', 'FEATURES'],
-    ['the partition table', 'PARTITION_TABLE'],
-    ['services and deployments', 'SERVICES'],
-    ['services and deployments that were registered after backup 7', 'SERVICES_SINCE_BACKUP'],
-    ['limits and concurrency rules', 'RULES'],
-    ['which nodes hold the state of a partition', 'PARTITION_HOLDERS'],
-  ] as const)('is matched to the wording "%s" in a plan from an earlier release', (what, code) => {
-    const released = { what, consequence: 'Old words.' };
-    expect(changes(released, { code, guess: '4' })).toEqual([]);
-    expect(changes(released, { code: 'RECORD_FORMAT' })).toHaveLength(1);
-  });
 });
