@@ -1,17 +1,17 @@
 import { appendFile, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { digestOf, sha256 } from '../../../src/core/canonical.ts';
-import { Descriptors } from '../../../src/core/codec/descriptor.ts';
-import { dataFile, openDatabases } from '../../../src/log/server/lmdb/open.ts';
-import { encodeRecord } from '../../../src/log/server/lmdb/records.ts';
-import { withDigest } from '../../../src/repository/native/snapshots/format.ts';
-import { encodeLine } from '../../../src/runs/store.ts';
-import { BIN } from '../../../src/system/machine.ts';
-import { CliSandbox } from '../../support/cli.ts';
-import { openFixture, startFixture } from '../../support/compat/fixtures.ts';
-import { eventually } from '../../support/restate.ts';
-import { Watched } from '../../support/soak/watched.ts';
+import { digestOf, sha256 } from '../../../../src/core/canonical.ts';
+import { Descriptors } from '../../../../src/core/codec/descriptor.ts';
+import { dataFile, openDatabases } from '../../../../src/log/server/lmdb/open.ts';
+import { encodeRecord } from '../../../../src/log/server/lmdb/records.ts';
+import { withDigest } from '../../../../src/repository/native/snapshots/format.ts';
+import { encodeLine } from '../../../../src/runs/store.ts';
+import { BIN } from '../../../../src/system/machine.ts';
+import { CliSandbox } from '../../../support/cli.ts';
+import { openFixture, startFixture } from '../../../support/compat/fixtures.ts';
+import { eventually } from '../../../support/restate.ts';
+import { Watched } from '../../../support/soak/watched.ts';
 
 /**
  * Intact data from a newer version must be reported as having an unknown version, never as damage or a lost

@@ -1,11 +1,11 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { decodePlanFile } from '../../../src/commands/shared/savedPlans.ts';
-import { expectAllEntries } from '../../support/compat/expectations.ts';
-import { openFixture, readRecord, startFixture } from '../../support/compat/fixtures.ts';
-import { LAST_RELEASE } from '../../support/compat/upgrade.ts';
-import { runMain } from '../../support/inProcess.ts';
+import { decodePlanFile } from '../../../../src/commands/shared/savedPlans.ts';
+import { expectAllEntries } from '../../../support/compat/expectations.ts';
+import { openFixture, readRecord, startFixture } from '../../../support/compat/fixtures.ts';
+import { LAST_RELEASE } from '../../../support/compat/upgrade.ts';
+import { runMain } from '../../../support/inProcess.ts';
 
 /** The work that an operator has begun with the last release must continue with the current code. */
 

@@ -3,20 +3,20 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { parseCommandLine } from '../../../src/cli/program.ts';
-import { COMMAND_TABLE } from '../../../src/commandTable.ts';
-import { ERROR_CATALOGUE } from '../../../src/core/errorCatalogue.ts';
-import { EXPLAINED } from '../../../src/core/findings/finding.ts';
-import { listMetrics } from '../../../src/engines/common/follow/metrics.ts';
-import { openApiDocument } from '../../../src/log/server/http/openapi.ts';
-import { CliSandbox } from '../../support/cli.ts';
-import { Build, CHECKOUT, Operator } from '../../support/compat/build.ts';
-import { DIFFERENCES, selectPromised } from '../../support/compat/differences.ts';
-import { readRecord } from '../../support/compat/fixtures.ts';
-import { findBreaks } from '../../support/compat/shapes.ts';
-import * as surface from '../../support/compat/surface.ts';
-import { LAST_RELEASE } from '../../support/compat/upgrade.ts';
-import { runMain } from '../../support/inProcess.ts';
+import { parseCommandLine } from '../../../../src/cli/program.ts';
+import { COMMAND_TABLE } from '../../../../src/commandTable.ts';
+import { ERROR_CATALOGUE } from '../../../../src/core/errorCatalogue.ts';
+import { EXPLAINED } from '../../../../src/core/findings/finding.ts';
+import { listMetrics } from '../../../../src/engines/common/follow/metrics.ts';
+import { openApiDocument } from '../../../../src/log/server/http/openapi.ts';
+import { CliSandbox } from '../../../support/cli.ts';
+import { Build, CHECKOUT, Operator } from '../../../support/compat/build.ts';
+import { DIFFERENCES, selectPromised } from '../../../support/compat/differences.ts';
+import { readRecord } from '../../../support/compat/fixtures.ts';
+import { findBreaks } from '../../../support/compat/shapes.ts';
+import * as surface from '../../../support/compat/surface.ts';
+import { LAST_RELEASE } from '../../../support/compat/upgrade.ts';
+import { runMain } from '../../../support/inProcess.ts';
 
 /** The current code must still offer everything that the last release offered. Additions never fail these tests. */
 

@@ -1,10 +1,10 @@
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { drillResultSchema } from '../../../src/lab/drill/result.ts';
-import { expectAllEntries, expectRuns } from '../../support/compat/expectations.ts';
-import { listWriters, openFixture, RELEASES, startFixture } from '../../support/compat/fixtures.ts';
-import { TRIMMED } from '../../support/compat/history.ts';
+import { drillResultSchema } from '../../../../src/lab/drill/result.ts';
+import { expectAllEntries, expectRuns } from '../../../support/compat/expectations.ts';
+import { listWriters, openFixture, RELEASES, startFixture } from '../../../support/compat/fixtures.ts';
+import { TRIMMED } from '../../../support/compat/history.ts';
 
 /** Everything that a release stored must open in the current code. Each release wrote its own fixtures. */
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { z } from 'zod';
-import { type Direction, findBreaks, toShape } from '../../support/compat/shapes.ts';
+import { type Direction, findBreaks, toShape } from '../../../support/compat/shapes.ts';
 
 /** The compatibility tests rely on this comparison to detect breaking changes. */
 

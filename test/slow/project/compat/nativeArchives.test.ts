@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import type { Operator } from '../../support/compat/build.ts';
-import { listWriters, startFixture } from '../../support/compat/fixtures.ts';
-import { MEMBERS, type WrittenEntries } from '../../support/compat/nativeArchives.ts';
+import type { Operator } from '../../../support/compat/build.ts';
+import { listWriters, startFixture } from '../../../support/compat/fixtures.ts';
+import { MEMBERS, type WrittenEntries } from '../../../support/compat/nativeArchives.ts';
 
 /** The repositories of native clusters that have lost all their disks. Each release wrote its own. */
 

@@ -1,15 +1,15 @@
 import { join } from 'node:path';
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
-import type { CliSandbox } from '../../support/cli.ts';
-import { Build, CHECKOUT, Operator } from '../../support/compat/build.ts';
-import { temporaryDir } from '../../support/compat/fixtures.ts';
-import { startRestate } from '../../support/compat/history.ts';
-import { LAST_RELEASE } from '../../support/compat/upgrade.ts';
-import { describeWith } from '../../support/programs.ts';
-import { replaceAllNodes, upWithSnapshots } from '../../support/restate/newNodes.ts';
-import { AFTER_ONE_STEP, Shop } from '../../support/restate/shop.ts';
-import { upTwoSites } from '../../support/restate/twoSites.ts';
+import { serverProgram } from '../../../../src/engines/restate/nodes/local.ts';
+import type { CliSandbox } from '../../../support/cli.ts';
+import { Build, CHECKOUT, Operator } from '../../../support/compat/build.ts';
+import { temporaryDir } from '../../../support/compat/fixtures.ts';
+import { startRestate } from '../../../support/compat/history.ts';
+import { LAST_RELEASE } from '../../../support/compat/upgrade.ts';
+import { describeWith } from '../../../support/programs.ts';
+import { replaceAllNodes, upWithSnapshots } from '../../../support/restate/newNodes.ts';
+import { AFTER_ONE_STEP, Shop } from '../../../support/restate/shop.ts';
+import { upTwoSites } from '../../../support/restate/twoSites.ts';
 
 const APPLY = ['--apply', '--yes'];
 

@@ -1,12 +1,12 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { until } from '../../support/compat/build.ts';
-import { listWriters, openFixture } from '../../support/compat/fixtures.ts';
-import type { WrittenContents } from '../../support/compat/restateArchive.ts';
-import { startRestateNode } from '../../support/compat/restateNode.ts';
-import { describeWith } from '../../support/programs.ts';
-import { startS3 } from '../../support/s3/s3.ts';
+import { until } from '../../../support/compat/build.ts';
+import { listWriters, openFixture } from '../../../support/compat/fixtures.ts';
+import type { WrittenContents } from '../../../support/compat/restateArchive.ts';
+import { startRestateNode } from '../../../support/compat/restateNode.ts';
+import { describeWith } from '../../../support/programs.ts';
+import { startS3 } from '../../../support/s3/s3.ts';
 
 /** The archives of Restate clusters. Each release wrote its own, and a real node loads the restored data. */
 
