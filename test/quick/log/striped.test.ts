@@ -63,7 +63,10 @@ test.each([
   }
   expect(await codes()).toEqual([]);
   expect((await verify(ops)).problems).toEqual([]);
-  expect((await planned(ops)).logs).toMatchObject([{ verdict: 'proven', decision: 'nothing to do' }]);
+  expect((await planned(ops)).logs).toMatchObject([{ verdict: 'proven' }]);
+  expect((await planned(ops, { into: cluster.metaStore })).logs).toMatchObject([
+    { decision: 'nothing to do' },
+  ]);
   expect(await texts(cluster.client())).toEqual(['b', 'c', 'd']);
 });
 

@@ -4,7 +4,13 @@ import { listGiven, missingFlags } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import { outdated } from '../../../core/findings/native/outdated.ts';
 import type { LogId, Position, RecoveryId } from '../../../core/ids.ts';
-import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/native/chain.ts';
+import {
+  chainDigest,
+  endOfSegment,
+  identityOf,
+  type SnapshotPolicy,
+  segmentsAfterTrim,
+} from '../../../core/native/chain.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/native/generation.ts';
 import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/native/missingLogs.ts';
 import { recordedLocations } from '../../../core/native/pastLocations.ts';
@@ -316,9 +322,11 @@ function registerIsRight(rebuilt: Reconstruction, { observation, ignoresAppends 
   // An interrupted reconfiguration leaves an unused loglet with a higher version, which outdates no register.
   if (ignoresAppends) return outdated(before, observation, rebuilt) === undefined;
   if (rebuilt.end?.last.state !== 'active' || rebuilt.end.last.activate) return false;
+  // A stored register may still list a segment that lies below its trim point.
   const sameSegments =
-    before.segments.map((segment) => segment.logletId).join() ===
-    rebuilt.chain?.segments.map((segment) => segment.logletId).join();
+    segmentsAfterTrim(before.segments, before.trimPoint)
+      .map((segment) => segment.logletId)
+      .join() === rebuilt.chain?.segments.map((segment) => segment.logletId).join();
   return (
     sameSegments &&
     before.version >= rebuilt.versionSeen &&
