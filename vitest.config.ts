@@ -77,7 +77,7 @@ function listProjects(suite: Suite) {
   const requests = take(/^soak\/requests\./);
   const cloud = take(/^remote\/repository\//);
   const restate = take(new RegExp(`^${suite}/engines/restate/`));
-  const builds = take(/^(upgrade|releases|install|extended\/compat)\//);
+  const builds = take(/^(upgrade|releases|install|extended\/project\/compat)\//);
   return [
     ...project(suite, [...others]),
     ...project(`${suite}:site`, site),

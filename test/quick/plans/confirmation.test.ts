@@ -38,7 +38,12 @@ async function confirmation(
   };
   const out = createOutput(process.stdout, terminal, { isJson: false, isVerbose });
   const app = { flags: { yes: false }, out, reporter, prompter: { typed }, planTarget: () => target };
-  const applying = applyPlan(app as never, undefined, { plan, evidence: NO_EVIDENCE }, await loadKind(plan));
+  const applying = applyPlan(
+    app as never,
+    undefined,
+    { plan, evidence: NO_EVIDENCE, targetMetaStore: metaStore },
+    await loadKind(plan),
+  );
   await expect(applying).rejects.toThrow('The name of the cluster was not typed');
   return screen.trimEnd();
 }

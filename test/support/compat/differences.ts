@@ -29,4 +29,9 @@ export function selectPromised(shapes: Shapes): Shapes {
  * The deliberate breaks of the last release's interface, as the tests print them. Add one only if users gain
  * from it, and give its upgrade step in CHANGELOG.md. Empty this list when you record a release.
  */
-export const DIFFERENCES: readonly string[] = [];
+export const DIFFERENCES: readonly string[] = [
+  // Release 0.8.0 printed these fields only when it applied a plan of an older release.
+  'restore .segments[].notDownloaded was removed',
+  'restore .source.registers was removed',
+  'restore .origin.source.registers was removed',
+];

@@ -15,7 +15,7 @@ const commands = COMMAND_TABLE.commands;
 
 export function commandsPage(): string {
   const shared = findSharedOptions();
-  return page('Commands', 'src/commands.ts and the options.ts files', [
+  return page('Commands', 'src/commandTable.ts and the options.ts files', [
     INTRODUCTION,
     listCommands(),
     '## Global options',
