@@ -2,15 +2,8 @@ import { digestOf } from '../../../core/canonical.ts';
 import { largest, omitUndefined } from '../../../core/compare.ts';
 import { listGiven, missingFlags } from '../../../core/consent.ts';
 import type { Observation } from '../../../core/evidence.ts';
-import { outdated } from '../../../core/findings/native/outdated.ts';
 import type { LogId, Position, RecoveryId } from '../../../core/ids.ts';
-import {
-  chainDigest,
-  endOfSegment,
-  identityOf,
-  type SnapshotPolicy,
-  segmentsAfterTrim,
-} from '../../../core/native/chain.ts';
+import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/native/chain.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/native/generation.ts';
 import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/native/missingLogs.ts';
 import { recordedLocations } from '../../../core/native/pastLocations.ts';
@@ -32,6 +25,7 @@ import {
   distinctSets,
   listAssumedZones,
 } from './consent.ts';
+import { registerIsRight } from './registerCheck.ts';
 import type { RebuildPlan } from './schema.ts';
 
 /**
@@ -308,30 +302,6 @@ function snapshotRule(
         `\`vlog-dr reconfigure ${chain.logId}\` to bind the log to the configured repository.`,
     ],
   };
-}
-
-/**
- * A register is correct if no available evidence is newer, it holds the rebuilt segments at the highest
- * version seen, its last loglet accepts appends, and the loglets alone would show the same side of any fork.
- */
-function registerIsRight(rebuilt: Reconstruction, { observation, ignoresAppends }: PlanInput): boolean {
-  const before = registerOf(observation, rebuilt.logId);
-  if (before === undefined) return !hasLoglets(rebuilt);
-  if (before.frozen === true || rebuilt.verdict === 'contradiction') return false;
-  if (rebuilt.isForkedOnServers) return false;
-  // An interrupted reconfiguration leaves an unused loglet with a higher version, which outdates no register.
-  if (ignoresAppends) return outdated(before, observation, rebuilt) === undefined;
-  if (rebuilt.end?.last.state !== 'active' || rebuilt.end.last.activate) return false;
-  // A stored register may still list a segment that lies below its trim point.
-  const sameSegments =
-    segmentsAfterTrim(before.segments, before.trimPoint)
-      .map((segment) => segment.logletId)
-      .join() === rebuilt.chain?.segments.map((segment) => segment.logletId).join();
-  return (
-    sameSegments &&
-    before.version >= rebuilt.versionSeen &&
-    outdated(before, observation, rebuilt) === undefined
-  );
 }
 
 /**
