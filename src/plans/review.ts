@@ -35,7 +35,7 @@ export function reviewText<P extends Plan>(
   { metaStore, hasRepository }: ReviewTarget,
   out: Output,
 ): string {
-  // A plan that an earlier release saved lists the steps of that release. The operator must see those that
+  // A plan that another release saved lists the steps of that release. The operator must see those that
   // will be run now.
   const steps = hasWork(plan) ? kind.steps(plan).steps : [];
   const all = hasWork(plan) ? listActions(steps) : plan.actions;

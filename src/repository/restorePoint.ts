@@ -53,7 +53,7 @@ const nativePointSchema = z.strictObject({
   logs: z.array(
     z.strictObject({
       ...logEnd,
-      /** The trim point at that moment. Releases up to 0.5.0 may have recorded a later position. */
+      /** The trim point at that moment. See also `markDoubtfulLogs`. */
       from: positionSchema,
       /** The positions that the log lacked, because an operator had given them up. Ascending. */
       gaps: z.array(spanSchema).max(LIMITS.corruptPerCopy).exactOptional(),
@@ -107,10 +107,29 @@ const restatePointSchema = z.strictObject({
  */
 const restorePointSchema = z.discriminatedUnion('engine', [nativePointSchema, restatePointSchema]);
 
-export type RestorePoint = Frozen<z.infer<typeof restorePointSchema>>;
-export type NativePoint = Extract<RestorePoint, { engine: 'native' }>;
-export type RestatePoint = Extract<RestorePoint, { engine: 'restate' }>;
+type StoredPoint = Frozen<z.infer<typeof restorePointSchema>>;
+type StoredNativePoint = Extract<StoredPoint, { engine: 'native' }>;
+
+type PointLog = StoredNativePoint['logs'][number] & {
+  /** The log may have had entries below `from` at that moment. The reader adds this, and it is never stored. */
+  readonly mayLackStart?: true;
+};
+
+export type NativePoint = Omit<StoredNativePoint, 'logs'> & { readonly logs: readonly PointLog[] };
+export type RestatePoint = Extract<StoredPoint, { engine: 'restate' }>;
+export type RestorePoint = NativePoint | RestatePoint;
 
 export function decodeRestorePoint(bytes: Uint8Array): Decoded<RestorePoint> {
-  return decodeSigned(restorePointSchema, bytes);
+  const decoded = decodeSigned(restorePointSchema, bytes);
+  if (!decoded.ok || decoded.value.engine !== 'native') return decoded;
+  return { ...decoded, value: markDoubtfulLogs(decoded.value) };
+}
+
+/**
+ * Releases up to 0.5.0 began a log after its last gap, and at the trim point that it had after the upload. Their
+ * points do not record whether either happened, so only a log that begins at 0 is known to be complete.
+ */
+function markDoubtfulLogs(point: StoredNativePoint): NativePoint {
+  if (!/^vlog-dr 0\.[0-5]\./.test(point.writtenBy)) return point;
+  return { ...point, logs: point.logs.map((log) => (log.from > 0n ? { ...log, mayLackStart: true } : log)) };
 }

@@ -201,16 +201,13 @@ export function describeLogGaps(
   );
 }
 
-/**
- * Releases up to 0.5.0 began a log after its last gap, and at the trim point that it had after the upload. Their
- * points do not record whether either happened, so only a log that begins at 0 is known to be complete.
- */
+/** Returns a warning if some logs of the point may lack their oldest entries. */
 export function findPointDoubt(point: {
   readonly writtenBy: string;
-  readonly logs: readonly { readonly logId: LogId; readonly from: Position }[];
+  readonly logs: readonly { readonly logId: LogId; readonly mayLackStart?: true }[];
 }): string | undefined {
-  const logIds = point.logs.filter(({ from }) => from > 0n).map(({ logId }) => logId);
-  if (logIds.length === 0 || !/^vlog-dr 0\.[0-5]\./.test(point.writtenBy)) return undefined;
+  const logIds = point.logs.filter(({ mayLackStart }) => mayLackStart).map(({ logId }) => logId);
+  if (logIds.length === 0) return undefined;
   return (
     `The point may lack the oldest entries of ${logsText(logIds)}. It was created by ${point.writtenBy}, ` +
     'which left out entries that were trimmed during the upload, and entries before an accepted loss.'

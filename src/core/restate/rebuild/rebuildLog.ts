@@ -224,7 +224,7 @@ class Walk {
       this.#report(
         'unproven',
         `Log ${logId} may have further records on ${name(silent)}, which cannot be reached${reason} ` +
-          'Going on without those records may LOSE acknowledged work.',
+          'Continuing without those records may LOSE acknowledged work.',
         [silent.map(toServerId)],
       );
     if (couldHide(blank))

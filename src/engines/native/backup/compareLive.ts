@@ -3,7 +3,6 @@ import { grouped, largest, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import { type LogId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { type Chain, endOfSegment, findSegment } from '../../../core/native/chain.ts';
-import { findPointDoubt } from '../../../core/native/restorePoint.ts';
 import { listOf, logsText, ranges } from '../../../core/text.ts';
 import { objectsIn } from '../../../repository/native/data/format.ts';
 import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
@@ -55,7 +54,7 @@ export async function comparePoint(cluster: Cluster, point: NativeCut): Promise<
   const unconfirmed: LogId[] = [];
   for (const log of point.logs) {
     const now = live.get(log.logId);
-    if (now !== undefined) problems.push(...findShortfalls(point, log, now));
+    if (now !== undefined) problems.push(...findShortfalls(log, now));
     if (now === undefined || now.end < log.end || !isContinued(log, now.chain)) unconfirmed.push(log.logId);
   }
   const saved = new Set(point.logs.map(({ logId }) => logId));
@@ -71,11 +70,10 @@ export async function comparePoint(cluster: Cluster, point: NativeCut): Promise<
 
 type PointLog = LogOfCut;
 
-function findShortfalls({ writtenBy }: NativeCut, log: PointLog, { spans }: LiveLog): string[] {
+function findShortfalls(log: PointLog, { spans }: LiveLog): string[] {
   const { logId, from, end, segments } = log;
   const lacking = spans.flatMap((span) => without({ ...span, to: smallest(span.to, end) }, segments));
-  const isEmptied =
-    from === end && spans.length > 0 && findPointDoubt({ writtenBy, logs: [log] }) !== undefined;
+  const isEmptied = from === end && spans.length > 0 && log.mayLackStart === true;
   return listOf(
     lacking.length > 0 && `The live log ${logId} has positions ${ranges(lacking)}, but the point lacks them.`,
     isEmptied && `Log ${logId} is restored empty, although the live log has entries.`,

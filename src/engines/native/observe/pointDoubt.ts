@@ -8,7 +8,7 @@ export async function checkPointDoubt(repository: Repository, point: NativeCut):
   if (findPointDoubt(point) === undefined) return undefined;
   const logs: LogOfCut[] = [];
   for (const log of point.logs)
-    if (log.from > 0n && !(await wasTrimmedEarlier(repository, point, log))) logs.push(log);
+    if (log.mayLackStart && !(await wasTrimmedEarlier(repository, point, log))) logs.push(log);
   return findPointDoubt({ ...point, logs });
 }
 

@@ -120,7 +120,7 @@ export async function archiveSurvivors(
 }
 
 /**
- * Two restores of the same volumes have the same segments but different records. A follower tells them apart by the
+ * Two restores of the same volumes have the same segments but different records. A follower distinguishes them by the
  * last archived record, which a survivor may have missed. This compares the newest archived record that one holds.
  */
 async function contradictsArchive(

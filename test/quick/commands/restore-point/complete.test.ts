@@ -13,6 +13,8 @@ import { requireNative } from '../../../../src/engines/native/restore/choosePoin
 import { openCut } from '../../../../src/engines/native/restore/openCut.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
+import { encodeDocument, withDigest } from '../../../../src/repository/native/snapshots/format.ts';
+import { decodeRestorePoint } from '../../../../src/repository/restorePoint.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { admit } from '../../../simulation/backups/commands.ts';
@@ -208,12 +210,17 @@ test('a log that consists of a gap continues after it when restored', async () =
   expect(await (await restore()).append(payloads('next'))).toMatchObject({ positions: [5n] });
 });
 
+/** Returns an edited point as the reader would find it in a repository. */
+function readBack({ digest: _, ...point }) {
+  return decodeRestorePoint(encodeDocument(withDigest(point))).value;
+}
+
 test('the live log reveals a point that agrees with its manifests but lacks entries', async () => {
   const { world, deps, latest, compact } = await start();
   await createNativePoint(deps);
   const point = await latest();
   const logs = point.logs.map((log) => ({ ...log, from: log.end, segments: [] }));
-  const emptied = { ...point, logs, writtenBy: 'vlog-dr 0.5.0' };
+  const emptied = readBack({ ...point, logs, writtenBy: 'vlog-dr 0.5.0' });
   expect((await comparePoint(deps.cluster, emptied)).problems[0]).toContain('has positions 0 to 3');
   await compact();
   expect((await comparePoint(deps.cluster, emptied)).problems).toEqual([
@@ -259,12 +266,15 @@ test.each([
     await client.trim(1n);
     await createNativePoint(deps);
     const point = await latest();
-    const doubt = await checkPointDoubt(world.repository, {
-      ...point,
-      at: point.at + (trim === 'before' ? 60_000 : -60_000),
-      writtenBy: `vlog-dr ${version}`,
-      logs: point.logs.map((log) => ({ ...log, from })),
-    });
+    const doubt = await checkPointDoubt(
+      world.repository,
+      readBack({
+        ...point,
+        at: point.at + (trim === 'before' ? 60_000 : -60_000),
+        writtenBy: `vlog-dr ${version}`,
+        logs: point.logs.map((log) => ({ ...log, from })),
+      }),
+    );
     expect(doubt !== undefined).toBe(isDoubtful);
   },
 );
