@@ -7,11 +7,10 @@ import type { Descriptor } from './descriptor.ts';
 import { isRestoredFrom } from './restorePoint.ts';
 import { describeRestoring, type RestoreState } from './restoreState.ts';
 
-/** The repository's account of the restore. */
+/** The repository's account of the restore. Releases up to 0.6.0 recorded no `intent`. */
 export interface RestoreOrigin extends Pick<RestoreState, 'source' | 'formerId' | 'point'> {
   readonly logs: readonly { readonly logId: LogId }[];
-  /** `isFinished` is `undefined` if the repository has no record of the restore. */
-  readonly intent: Pick<RestoreState, 'replaces'> & { readonly isFinished: boolean | undefined };
+  readonly intent?: Pick<RestoreState, 'replaces'> & { readonly isFinished: boolean };
 }
 
 export interface ObservedLogs {
@@ -77,14 +76,12 @@ export function judgeRestore({ record, origin, logs }: RestoreObservation): Rest
   const loglets = logs === 'unknown' ? [] : logs.loglets;
   const servers = loglets.flatMap(({ nodeset }) => nodeset.map(({ serverId }) => serverId));
   const { source, formerId, point, intent } = origin;
-  const hasRecord = intent.isFinished !== undefined;
-  const replaces = hasRecord ? intent.replaces : undefined;
-  const restore = { source, point, servers, ...omitUndefined({ formerId, replaces }) };
-  if (intent.isFinished) return { kind: 'finished', restore };
+  const restore = { source, point, servers, ...omitUndefined({ formerId, replaces: intent?.replaces }) };
+  if (intent?.isFinished) return { kind: 'finished', restore };
   if (logs === 'unknown') return { kind: 'unknown' };
   const missing = listMissing(origin, logs);
-  // Without a record, only the logs show the end of a restore.
-  if (!hasRecord && missing.length === 0) return { kind: 'finished', restore };
+  // Without an intent, only the logs show the end of a restore.
+  if (intent === undefined && missing.length === 0) return { kind: 'finished', restore };
   const isUnseen = logs.registers === 'unknown' && !logs.hasAllServers;
   if (record === 'unknown' && (missing.length === 0 || isUnseen)) return { kind: 'unknown' };
   const obstacle = findObstacle({ restore, missing, isRecorded: false }, origin, logs);
@@ -104,12 +101,12 @@ function judgeRecorded(
 ): RestoreStatus {
   if (restore.stage === 'finished') {
     const isUnpublished =
-      typeof found === 'object' ? !found.intent.isFinished : found === 'none' || found === 'begun';
+      typeof found === 'object' ? !found.intent?.isFinished : found === 'none' || found === 'begun';
     return { kind: isUnpublished ? 'unpublished' : 'finished', restore };
   }
   // A cluster that receives further logs keeps the origin of its first restore.
   const origin = typeof found === 'object' && found.point.id === restore.point.id ? found : undefined;
-  const hasFinished = origin?.intent.isFinished === true;
+  const hasFinished = origin?.intent?.isFinished === true;
   if (logs === 'unknown') return { kind: hasFinished ? 'outdated record' : restore.stage, restore };
   const progress = { restore, missing: origin ? listMissing(origin, logs) : [], isRecorded: true };
   const obstacle = findObstacle(progress, origin, logs);
@@ -137,7 +134,7 @@ function findObstacle(
   { registers, outdated }: ObservedLogs,
 ): UnfinishedRestore | undefined {
   if (registers === 'unknown') return undefined;
-  const logIds = origin?.intent.isFinished === false ? origin.logs.map(({ logId }) => logId) : [];
+  const logIds = origin?.intent?.isFinished === false ? origin.logs.map(({ logId }) => logId) : [];
   const recreated = logIds.filter((logId) => {
     const chain = registers.get(logId);
     return chain?.segments[0]?.index === 0 && !beginsWithRestored(chain, progress.restore);

@@ -11,7 +11,7 @@ import {
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
-import { isReplacing } from '../../core/native/lineage/lineage.ts';
+import type { Restore } from '../../core/native/lineage/lineage.ts';
 import type { RestoreState } from '../../core/native/restoreState.ts';
 import { logsText, momentText } from '../../core/text.ts';
 import type { Origin } from '../../repository/native/lineage/origins.ts';
@@ -24,6 +24,7 @@ import { previewLatest } from '../native/restore/choosePoint.ts';
 import type { StoredCut } from '../native/restore/cuts.ts';
 import { findExactCut, findNewestCut } from '../native/restore/cuts.ts';
 import { AmbiguousHistory } from '../native/restore/lineage/chooseHistory.ts';
+import { ClusterHistories } from '../native/restore/lineage/clusterHistories.ts';
 import { describeLostWithSameName } from '../native/restore/lineage/sameName.ts';
 import { newestPoint } from './backups.ts';
 
@@ -102,8 +103,8 @@ async function assessNewLogs(
 }
 
 /**
- * Reports that a restore has replaced a cluster that still has its logs. `isThorough` includes the restores
- * that have no record, at the cost of requests for every cluster in the repository. Throws `PortError`.
+ * Reports that a restore has replaced a cluster that still has its logs. `isThorough` includes the restores of
+ * earlier releases, at the cost of requests for every cluster in the repository. Throws `PortError`.
  */
 export async function assessReplacement(
   { archive }: Cluster,
@@ -112,16 +113,20 @@ export async function assessReplacement(
 ): Promise<Finding[]> {
   if (archive === undefined || observation.registers.length === 0) return [];
   const replacement =
-    (await findReplacement(archive)) ?? (isThorough && (await findUnrecordedReplacement(archive)));
+    (await findReplacement(archive)) ?? (isThorough && (await findEarlierReplacement(archive)));
   return replacement ? [reportReplacement(replacement)] : [];
 }
 
-async function findUnrecordedReplacement({
+/** Releases up to 0.6.0 did not record replacements, so they must be derived from the clusters' backups. */
+async function findEarlierReplacement({
   repository,
   clusterId,
-}: ArchiveLocation): Promise<Origin | undefined> {
-  const origins = await readOrigins(repository);
-  return origins.findLast(({ intent }) => intent.isFinished === undefined && isReplacing(intent, clusterId));
+}: ArchiveLocation): Promise<Restore | undefined> {
+  const mayReplace = ({ intent, source, formerId }: Origin): boolean =>
+    intent === undefined && [source, formerId].includes(clusterId);
+  if (!(await readOrigins(repository)).some(mayReplace)) return undefined;
+  const { lineage } = await ClusterHistories.read(repository);
+  return lineage.listDirectReplacements(clusterId).at(-1);
 }
 
 /** Until a restored cluster has backups of its own, a total loss returns it to the restored moment. */

@@ -4,6 +4,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { ignoreDrError } from '../../core/errors.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { clusterId } from '../../core/ids.ts';
+import { listUndecided } from '../../core/native/lineage/history.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
 import { clustersIn, loadConfig, type SavedConfig } from '../../repository/identity.ts';
 import type { Repository } from '../../repository/repository.ts';
@@ -85,7 +86,11 @@ async function followReplacements(
   const offered =
     originals.length === 0
       ? copies
-      : [...originals, ...(originals.some(isNamed) ? [] : copies.filter(isNamed))];
+      : [
+          ...originals,
+          ...listUndecided(observed, originals).map(findConfigured),
+          ...(originals.some(isNamed) ? [] : copies.filter(isNamed)),
+        ];
 
   const shown = [...byId].filter(([id]) => id === wanted.id || offered.includes(id));
   return await TaskPool.each(shown, 1, async ([id, cluster]) => {

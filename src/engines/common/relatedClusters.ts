@@ -68,7 +68,7 @@ async function listSourceAndReplaced(repository: Repository, cluster: string): P
   }
   const origin = await readNativeOrigin(repository, clusterId(cluster));
   if (origin === undefined) return [];
-  const replaced = origin.intent.replaces.map((one) => one.clusterId);
+  const replaced = origin.intent?.replaces.map((one) => one.clusterId) ?? [];
   return [origin.source, origin.formerId ?? origin.source, ...replaced];
 }
 

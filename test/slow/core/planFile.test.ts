@@ -1,4 +1,6 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
 import { planAdmit } from '../../../src/commands/admit/plan.ts';
 import { planFence } from '../../../src/commands/fence/plan.ts';
 import { planRebuild } from '../../../src/commands/rebuild-metastore/native/plan.ts';
@@ -63,7 +65,10 @@ it('reads a rebuild plan that has a conditional step', async () => {
 describe.each(anyPlanSchema.options.map((schema) => [schema.shape.kind.value, schema]))(
   'a saved %s plan',
   (kind, schema) => {
-    const [example, ...alterations] = listExamples(schema.omit({ planId: true }), kind);
+    const [example, ...alterations] = listExamples(
+      z.strictObject(schema.shape).omit({ planId: true }),
+      kind,
+    ).filter((one) => schema.safeParse(withPlanId(one)).success);
     const [evidence, ...otherEvidence] = listExamples(evidenceOptionsSchema);
     const saved = { plan: schema.parse(withPlanId(example)), evidence, targetMetaStore: 'http://a.test' };
     const text = encodePlanFile(saved);
@@ -97,6 +102,20 @@ describe.each(anyPlanSchema.options.map((schema) => [schema.shape.kind.value, sc
     });
   },
 );
+
+it('refuses a plan of force-new-cluster that does not state what is on the hosts', () => {
+  const text = readFileSync(new URL('../../support/plans/forceNewCluster.json', import.meta.url), 'utf8');
+  const {
+    hostStates: _,
+    planId: __,
+    fileDigest: ___,
+    evidence,
+    targetMetaStore,
+    ...older
+  } = JSON.parse(text);
+  const saved = encodePlanFile({ plan: withPlanId(older), evidence, targetMetaStore });
+  expect(() => decodePlanFile('a file', saved)).toThrow('was written by a release before 0.8.0');
+});
 
 it('rejects text that is not a plan, and a plan with an extra field', async () => {
   const [kept] = await planOnCluster();

@@ -37,25 +37,23 @@ export interface HistoryObservation {
 /** Lists the clusters whose history may be meant. With more than one, the operator must choose. */
 export function chooseHistory(observed: HistoryObservation): ClusterId[] {
   const recorded = chooseByRecords(observed);
+  const undecided = listUndecided(observed, recorded);
   const configured = listOwn(observed).find((id) => id === observed.unlinked?.clusterId);
   const lost = configured
     ? listLostWithSameName(observed, observed.clusters.get(configured)?.lastAt ?? 0)
     : [];
-  return [...new Set([...recorded, ...lost])];
+  return [...new Set([...recorded, ...undecided, ...lost])];
 }
 
 function chooseByRecords(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
-  const isNamed = (id: ClusterId): boolean =>
-    destination.name !== undefined && clusters.get(id)?.name === destination.name;
+  const isNamed = (id: ClusterId): boolean => clusters.get(id)?.name === destination.name;
   const configured = findConfigured(observed);
   if (configured === undefined) {
     const all = filterRestorable(observed, listWithBackups(observed));
     const originals = all.filter((id) => !lineage.isCopy(id));
     const named = destination.asCopy ? [] : all.filter(isNamed);
-    // A replacement may have another name.
-    const namedOriginals = filterRestorable(observed, lineage.withReplacements(originals.filter(isNamed)));
-    return [namedOriginals, named, originals].find(({ length }) => length > 0) ?? all;
+    return [originals.filter(isNamed), named, originals].find(({ length }) => length > 0) ?? all;
   }
   const originals = filterRestorable(observed, lineage.listOriginals(configured));
   // Repeating the command that made a copy refreshes it.
@@ -97,6 +95,25 @@ function filterRestorable({ lineage, clusters }: HistoryObservation, ids: readon
   return candidates.filter((id) => clusters.get(id)?.hasCuts || lineage.findRestore(id));
 }
 
+/**
+ * Lists the copies that may have replaced one of these clusters. Releases up to 0.6.0 did not record the
+ * difference, so the operator must decide, unless the source has gained entries and has run for longer.
+ */
+export function listUndecided(observed: HistoryObservation, ids: readonly ClusterId[]): ClusterId[] {
+  const { lineage, clusters } = observed;
+  const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
+  const found = new Set(ids);
+  for (const source of found)
+    for (const { clusterId, undeclared } of lineage.listUndeclared(source)) {
+      const replacements = lineage.withReplacements([clusterId]);
+      if (!undeclared?.hasOwnEntries && replacements.length === 1) continue;
+      const hasOutlived = replacements.some((id) => findLastAt(id) > findLastAt(source));
+      if (!hasOutlived && undeclared?.hasSourceContinued) continue;
+      for (const id of lineage.filterCandidates(replacements, clusters)) found.add(id);
+    }
+  return [...found].filter((id) => !ids.includes(id));
+}
+
 /** Lists the candidates that have the destination's name, and are not copies. */
 export function listWithSameName(observed: HistoryObservation): ClusterId[] {
   const { lineage, clusters, destination } = observed;
@@ -136,9 +153,13 @@ export function listReplaced(observed: HistoryObservation, history: ClusterId): 
   const { lineage, clusters, destination } = observed;
   if (destination.asCopy) return [];
   const own = listOwn(observed);
-  const related = lineage.listConnected(history);
+  // A choice of an undecided copy says that it has replaced its original.
+  const isUndecided = listUndecided(observed, chooseByRecords(observed)).includes(history);
+  const chosen = listOf(history, isUndecided && lineage.findOriginal(history));
+  const related = chosen.flatMap((id) => lineage.listConnected(id));
   const isOwn = own.some((id) => related.includes(id));
-  const hasSameName = clusters.get(history)?.name === destination.name;
+  const names = chosen.map((id) => clusters.get(id)?.name);
+  const hasSameName = names.includes(destination.name);
   const offered = chooseHistory(observed).filter((id) => related.includes(id));
   const passedOver = lineage.filterCandidates(
     [...lineage.listAllReplacements(history), ...offered],
@@ -159,7 +180,8 @@ export function listToMeasure(observed: HistoryObservation): ClusterId[] {
     if (configured === undefined || id === configured) return true;
     if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
     if (lineage.listConnected(configured).includes(id)) return false;
-    return clusters.get(id)?.name === destination.name || lineage.listOriginals(configured).includes(id);
+    const mayCompete = clusters.get(id)?.name === destination.name || lineage.findRestore(id)?.undeclared;
+    return Boolean(mayCompete) || lineage.listOriginals(configured).includes(id);
   };
   const considered = lineage.withReplacements([...clusters.keys()].filter(isConsidered));
   return considered.filter((id) => lineage.listDirectReplacements(id).length > 0);

@@ -29,6 +29,8 @@ export interface Restore {
   readonly isFinished: boolean;
   /** Empty for a copy. The first one is the cluster whose history the restore continues. */
   readonly replaces: readonly ClusterProgress[];
+  /** Present if the cluster counts as a copy, but the release that restored it did not record whether it is one. */
+  readonly undeclared?: { readonly hasOwnEntries: boolean; readonly hasSourceContinued: boolean };
 }
 
 export class ClusterLineage<R extends Restore = Restore> {
@@ -88,6 +90,10 @@ export class ClusterLineage<R extends Restore = Restore> {
 
   withReplacements(clusters: readonly ClusterId[]): ClusterId[] {
     return [...new Set(clusters.flatMap((id) => [id, ...this.listAllReplacements(id)]))];
+  }
+
+  listUndeclared(source: ClusterId): R[] {
+    return this.listRestores().filter((restore) => restore.source === source && restore.undeclared);
   }
 
   /** Lists the clusters that this one replaces, directly or in turn. */

@@ -5,7 +5,7 @@ import { cataloguePrefix } from '../../../repository/native/catalogue/format.ts'
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { allDataPrefix } from '../../../repository/native/data/format.ts';
 import { toLocation } from '../../../repository/native/inheritance/record.ts';
-import { listOrigins, preserveOrigin } from '../../../repository/native/lineage/origins.ts';
+import { listOrigins, writeOrigin } from '../../../repository/native/lineage/origins.ts';
 import type { ArchiveLocation } from '../../../repository/native/location.ts';
 import { allBatchesPrefix } from '../../../repository/native/moments/format.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
@@ -42,14 +42,15 @@ export interface SourceRetention {
   readonly archivedFrom?: number;
 }
 
-type Pruning = Pick<BackedUpCluster, 'archive' | 'clock'>;
+type Pruning = Pick<BackedUpCluster, 'archive' | 'clock' | 'name'>;
 
 /** Returns `undefined` for a cluster that was not restored, which saves a listing of the whole repository. */
 async function readHistories({
   archive: { repository, clusterId },
+  name,
 }: Pruning): Promise<ClusterHistories | undefined> {
   const origins = await unlessSigned(listOrigins(repository, clusterId));
-  return origins.length === 0 ? undefined : await ClusterHistories.read(repository);
+  return origins.length === 0 ? undefined : await ClusterHistories.read(repository, { clusterId, name });
 }
 
 /**
@@ -97,7 +98,7 @@ export async function planSourcesPrune(
  * of its backups predates their trim. Backups that this very prune deletes still count, because it deletes them last.
  */
 async function spareClaimed(
-  { archive, clock }: Pruning,
+  { archive, clock }: Pick<BackedUpCluster, 'archive' | 'clock'>,
   plans: readonly SourcePrune[],
 ): Promise<SourcePrune[]> {
   const repository = withCatalogue(archive.repository, clock);
@@ -127,7 +128,7 @@ async function spareClaimed(
 
 function describeContinued(clusterId: ClusterId): string {
   return (
-    `Cluster ${clusterId} may still have been in use after it was replaced. ` +
+    `Cluster ${clusterId} was still in use after it was replaced. ` +
     'If this cluster is production, run `vlog-dr backup --as-production`.'
   );
 }
@@ -201,8 +202,14 @@ export async function applySourcesPrune(cluster: Pruning, plans: readonly Source
   const histories = await readHistories(cluster);
   for (const id of [clusterId, ...plans.map((plan) => plan.clusterId)]) {
     const origin = histories?.lineage.findRestore(id);
+    if (origin === undefined || origin.intent !== undefined || !origin.isFinished) continue;
+    const intent = {
+      name: (await histories?.findName(id)) ?? cluster.name,
+      replaces: origin.replaces,
+      isFinished: true,
+    };
     // An account that only prunes may lack the permission to write.
-    if (origin !== undefined) await ignorePortError(() => preserveOrigin(repository, origin), 'denied');
+    await ignorePortError(() => writeOrigin(repository, { ...origin, intent }), 'denied');
   }
   // A restore may have inherited objects since the plan was made.
   const final = await spareClaimed(cluster, plans);

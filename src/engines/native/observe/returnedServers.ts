@@ -23,7 +23,8 @@ export async function observeReturnedServers(cluster: Cluster): Promise<Returned
   const origin = await ignoreDrError(() => ignorePortError(() => readOrigin(archive.repository, clusterId)));
   const serverIds = foreign.filter((one) => one.clusterId === origin?.source).map(({ serverId }) => serverId);
   // The source of a copy is still in use, so its servers are in this configuration by mistake.
-  if (origin === undefined || serverIds.length === 0 || origin.intent.replaces.length === 0) return undefined;
+  if (origin === undefined || serverIds.length === 0 || origin.intent?.replaces.length === 0)
+    return undefined;
 
   const logServers = new Map([...cluster.logServers].filter(([id]) => serverIds.includes(id)));
   const lost = { ...cluster, clusterId: origin.source, logServers };

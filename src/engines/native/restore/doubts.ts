@@ -4,7 +4,6 @@ import { formatTime } from '../../../core/moment.ts';
 import type { Restore } from '../../../core/native/lineage/lineage.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Origin } from '../../../repository/native/lineage/origins.ts';
-import { toRestore } from '../../../repository/native/lineage/origins.ts';
 import { findLastCutTime, readOrigins, sumEnds } from '../../../repository/native/lineage/restores.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import {
@@ -134,7 +133,9 @@ export async function warnOfStaleKey(
   const { repository, clusterId } = location;
   if (repository.signed === undefined) return;
   const interval = { after: await findLastCutTime(location), at: Infinity };
-  const restores = (await readOrigins(repository)).map(toRestore);
+  const restores = (await readOrigins(repository)).flatMap(({ intent, ...origin }) =>
+    intent ? { ...origin, ...intent } : [],
+  );
   let untrusted = await listUntrusted(location, await listRecentPeriods(location), interval);
   for (const replacement of await listUntrustedReplacements(location, restores))
     untrusted = untrusted.concat(await listUntrusted({ ...replacement, repository }, [], interval));

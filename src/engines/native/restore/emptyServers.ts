@@ -92,7 +92,7 @@ async function hasUntrustedBackups(repository: Repository, clusterId: ClusterId)
 /** The records of later restores still name a cluster whose own backups were deleted. */
 async function isEarlierCluster(repository: Repository, clusterId: ClusterId): Promise<boolean> {
   return (await readOrigins(repository)).some(
-    ({ source, intent }) => source === clusterId || isReplacing(intent, clusterId),
+    ({ source, intent }) => source === clusterId || (intent !== undefined && isReplacing(intent, clusterId)),
   );
 }
 

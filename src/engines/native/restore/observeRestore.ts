@@ -43,7 +43,7 @@ export async function observeRecord(cluster: Cluster): Promise<StoredRecord> {
   return (await ignorePortError(async () => (await readRestoreState(cluster)) ?? 'none')) ?? 'unknown';
 }
 
-/** `isThorough` includes an origin that has no record, which can cost a request for each log. */
+/** `isThorough` includes the origins of earlier releases, which can cost a request for each log. */
 async function readStoredOrigin(
   { archive, clusterId }: Cluster,
   record: StoredRecord,
@@ -97,7 +97,7 @@ async function readPointAsOrigin({ archive }: Cluster, id: string): Promise<Rest
   const item = ref && (await points.read(ref));
   if (item === undefined || 'problem' in item || item.point.engine !== 'native') return undefined;
   const { cluster, at, logs } = item.point;
-  return { source: cluster.id, point: { id, at }, logs, intent: { replaces: [], isFinished: undefined } };
+  return { source: cluster.id, point: { id, at }, logs };
 }
 
 /**

@@ -110,8 +110,7 @@ export async function mayInherit({ cluster, planned }: Restoring): Promise<boole
   const { repository } = requireArchive(cluster);
   if (repository.inheritances === undefined) return false;
   const origin = await readOrigin(repository, cluster.clusterId);
-  const hasRecord = origin?.intent.isFinished !== undefined;
-  return hasRecord && origin?.point.id === planned.point.id;
+  return origin?.intent !== undefined && origin.point.id === planned.point.id;
 }
 
 /** If another restore has taken over, deletes the loglets that this one has created since, and throws. */
@@ -164,8 +163,8 @@ async function writeState(
     state.stage === 'copying' ? measure() : undefined,
   ]);
   // A correction by the operator must stay, and so must the origin of a cluster that receives further logs.
-  if (before?.intent.isFinished) return;
-  const describe = ({ lastAt: pointAt, logs: ends }: MeasuredBackups): Omit<Origin, 'intent'> => ({
+  if (before?.intent?.isFinished) return;
+  const describe = ({ lastAt: pointAt, logs: ends }: MeasuredBackups): Origin => ({
     clusterId,
     source,
     ...omitUndefined({ formerId: formerId ?? before?.formerId }),
@@ -231,19 +230,20 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
     await writeOrigin(repository, { ...restore, intent: { name, replaces, isFinished: true } });
   };
 
-  const before = await ClusterHistories.read(repository);
+  const before = await ClusterHistories.read(repository, cluster);
   const mistaken = before.lineage
     .listAllReplacements(clusterId)
     .flatMap((id) => before.lineage.findRestore(id) ?? []);
   const copies = mistaken.filter((restore) => isReplacing(restore, clusterId));
-  for (const restore of copies) await rewrite(before, restore, []);
+  for (const restore of [...copies, ...before.lineage.listUndeclared(clusterId)])
+    await rewrite(before, restore, []);
 
-  const after = await ClusterHistories.read(repository);
+  const after = await ClusterHistories.read(repository, cluster);
   const { lineage } = after;
   const own = lineage.findRestore(clusterId);
   const connected = lineage.listConnected(lineage.findOriginal(clusterId) ?? clusterId);
   const replaced = await after.filterCandidates(connected.filter((id) => id !== clusterId));
-  if (own !== undefined && (replaced.length > 0 || !own.intent.isFinished)) {
+  if (own !== undefined && (replaced.length > 0 || !own.isFinished)) {
     const all = [...own.replaces, ...(await after.listProgress(replaced))];
     await rewrite(after, own, [...new Map(all.map((one) => [one.clusterId, one])).values()]);
   }

@@ -165,7 +165,7 @@ function listRecorded(
 ): Pick<UnusableCuts, 'until' | 'entries'>[] {
   return origins
     .flatMap(({ intent, source, sourceHad: { pointAt, logs } }) => [
-      ...intent.replaces,
+      ...(intent?.replaces ?? []),
       { clusterId: source, lastAt: pointAt, entries: logs && sumEnds(logs) },
     ])
     .filter((one) => one.clusterId === clusterId && one.entries !== undefined)

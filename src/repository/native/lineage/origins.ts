@@ -14,9 +14,8 @@ import {
 import { omitUndefined } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { type ClusterId, clusterId as toClusterId } from '../../../core/ids.ts';
-import { progressSchema, type Restore } from '../../../core/native/lineage/lineage.ts';
+import { progressSchema } from '../../../core/native/lineage/lineage.ts';
 import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
-import { listOf } from '../../../core/text.ts';
 import { createObject } from '../../documents.ts';
 import { listed, type Repository, readUnlessNewer } from '../../repository.ts';
 import { RestorePoints } from '../../restorePoints.ts';
@@ -58,31 +57,18 @@ const originSchema = z.strictObject({
   }),
 });
 
-/** The purpose of a restore. */
+/** The purpose of a restore. Releases up to 0.6.0 did not record it. */
 const intentSchema = z.strictObject({
   /** The name of the restored cluster. */
   name: z.string(),
   replaces: z.array(progressSchema),
   isFinished: z.boolean(),
 });
-type Intent = Frozen<z.infer<typeof intentSchema>>;
-type BareOrigin = Frozen<z.infer<typeof originSchema>>;
+export type Intent = Frozen<z.infer<typeof intentSchema>>;
 
 /** The restore that created a native cluster. */
-export interface Origin extends BareOrigin {
-  /** The name and the end of the restore are `undefined` if no record of the restore can be read. */
-  readonly intent: Pick<Intent, 'replaces'> & {
-    readonly name: string | undefined;
-    readonly isFinished: boolean | undefined;
-  };
-}
-export type RecordedOrigin = BareOrigin & { readonly intent: Intent };
-
-/** A restore counts as finished unless it is known not to be. */
-export function toRestore(origin: Origin): Origin & Restore {
-  const { replaces, isFinished = true } = origin.intent;
-  return { ...origin, replaces, isFinished };
-}
+export type Origin = Frozen<z.infer<typeof originSchema>> & { readonly intent?: Intent };
+export type RecordedOrigin = Origin & { readonly intent: Intent };
 
 const recordSchema = z.strictObject({
   schemaVersion: z.literal(1),
@@ -134,12 +120,12 @@ export async function readRecord(
 }
 
 /**
- * Adds a record, unless the newest one says the same. A finished replacement also gets `origin.json`, for accounts
- * that cannot read the records. A copy does not, because that document counts as a possible replacement.
+ * Adds a record, unless the newest one says the same. A finished replacement also gets the origin that 0.6.0
+ * reads. A copy does not, because that release could take it for a replacement.
  */
 export async function writeOrigin(repository: Repository, recorded: RecordedOrigin): Promise<void> {
-  const { clusterId, intent } = recorded;
-  const origin = toBareOrigin(recorded);
+  const { clusterId, source, formerId, point, restoredAt, logs, sourceHad, intent } = recorded;
+  const origin = { clusterId, source, ...omitUndefined({ formerId }), point, restoredAt, logs, sourceHad };
   const role = intent.replaces.length > 0 ? 'replacement' : 'copy';
   const kind = intent.isFinished ? role : 'begun';
   const [newest] = await listRecords(repository, clusterId);
@@ -152,27 +138,13 @@ export async function writeOrigin(repository: Repository, recorded: RecordedOrig
       encodeDocument(withDigest({ schemaVersion: 1, kind: 'restore', origin, intent })),
     );
   }
-  if (kind === 'replacement') await writeDocument(repository, origin);
-}
-
-/** Saves an origin that has no record, because a prune may delete the backups from which it was derived. */
-export async function preserveOrigin(repository: Repository, origin: Origin): Promise<void> {
-  const hasRecord = origin.intent.isFinished !== undefined;
-  if (!hasRecord) await writeDocument(repository, toBareOrigin(origin));
-}
-
-async function writeDocument(repository: Repository, origin: BareOrigin): Promise<void> {
+  if (kind !== 'replacement') return;
   const document = withDigest({ schemaVersion: 1, kind: 'origin', origin });
-  // The document is only a fallback, so a damaged one may stay.
+  // Only 0.6.0 needs this document, so a damaged one may stay.
   await ignorePortError(
-    () => createObject(repository, originKey(origin.clusterId), encodeDocument(document)),
+    () => createObject(repository, originKey(clusterId), encodeDocument(document)),
     'corrupt',
   );
-}
-
-function toBareOrigin(origin: BareOrigin): BareOrigin {
-  const { clusterId, source, formerId, point, restoredAt, logs, sourceHad } = origin;
-  return { clusterId, source, ...omitUndefined({ formerId }), point, restoredAt, logs, sourceHad };
 }
 
 /** Returns `undefined` for a cluster that was not restored from this repository. */
@@ -194,20 +166,8 @@ export async function readOrigin(repository: Repository, clusterId: ClusterId): 
   const found = await readUnlessNewer(repository, originKey(clusterId), (bytes) =>
     decodeSigned(documentSchema, bytes),
   );
-  const isIntact = found?.ok && found.value.origin.clusterId === clusterId;
-  const origin = isIntact ? found.value.origin : await deriveOrigin(repository, clusterId);
-  return origin && withUnknownIntent(origin);
-}
-
-/**
- * Without a record, which releases up to 0.6.0 never wrote, nothing says whether a restore made a replacement or a
- * copy. It then counts as replacing the earlier clusters before their first backup. Those therefore remain
- * candidates: a restore asks for `--from`, and no prune deletes their backups.
- */
-function withUnknownIntent(origin: BareOrigin): Origin {
-  const earlier = new Set(listOf(origin.formerId, origin.source));
-  const replaces = [...earlier].map((clusterId) => ({ clusterId, lastAt: 0, entries: 0n }));
-  return { ...origin, intent: { name: undefined, replaces, isFinished: undefined } };
+  if (found?.ok && found.value.origin.clusterId === clusterId) return found.value.origin;
+  return await deriveOrigin(repository, clusterId);
 }
 
 /** Lists the origin of a cluster, then that of its source, and so on. */
@@ -237,7 +197,7 @@ export async function listFormerIds(repository: Repository, clusterId: ClusterId
  * restored loglet is derived from the id of its point, so the oldest chain snapshots show the origin too, until
  * they or the point are pruned.
  */
-async function deriveOrigin(repository: Repository, clusterId: ClusterId): Promise<BareOrigin | undefined> {
+async function deriveOrigin(repository: Repository, clusterId: ClusterId): Promise<Origin | undefined> {
   const points = new RestorePoints(repository);
   const candidates = (await unlessSigned(points.list())).filter(({ cluster }) => cluster !== clusterId);
   if (candidates.length === 0) return undefined;

@@ -12,6 +12,7 @@ import { unlessSigned } from '../../signed/keyless.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import type { ArchiveLocation, Period } from '../moments/periods.ts';
 import { listRecentPeriods } from '../moments/periods.ts';
+import type { RecordedOrigin } from './origins.ts';
 import { listRecords, type Origin, readOrigin } from './origins.ts';
 
 /** Reads the restores of native clusters, and measures their backups (protocol §10). */
@@ -47,13 +48,14 @@ export async function readOrigins(repository: Repository): Promise<Origin[]> {
 export async function findReplacement(
   { repository, clusterId }: ArchiveLocation,
   unrelated: Set<string> = new Set(),
-): Promise<Origin | undefined> {
+): Promise<RecordedOrigin | undefined> {
   const records = grouped(await unlessSigned(listRecords(repository)), (ref) => ref.clusterId);
   records.delete(clusterId);
   for (const [newest] of records.values()) {
     if (newest?.kind !== 'replacement' || unrelated.has(newest.key)) continue;
     const origin = await ignorePortError(() => readOrigin(repository, newest.clusterId), 'denied');
-    if (origin?.intent.isFinished && isReplacing(origin.intent, clusterId)) return origin;
+    const intent = origin?.intent;
+    if (origin && intent && isReplacing(intent, clusterId)) return { ...origin, intent };
     unrelated.add(newest.key);
   }
   return undefined;

@@ -64,8 +64,8 @@ async function twoClusters() {
   return { first, point, second: await restore(first, 2) };
 }
 
-const find = (world: TestCluster, wanted = 'latest', from?: string) =>
-  findPointToRestore(open(world).points, wanted, idOf(9), { from });
+const find = (world: TestCluster, wanted = 'latest') =>
+  findPointToRestore(open(world).points, wanted, idOf(9));
 
 async function prune(world: TestCluster, keepFrom = Infinity) {
   const plans = await planSourcesPrune(open(world).cluster, { keepFrom });
@@ -114,16 +114,7 @@ test('finds a replacement that an earlier release restored without recording it'
   const { second } = await twoClusters();
   await backUp(second, 'second');
   for (const key of await listOriginKeys(second)) await second.repository.delete(key);
-  await expect(find(second)).rejects.toThrow(`--from ${idOf(2)}`);
-  await expect(find(second, 'latest', idOf(2))).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
-});
-
-test('a prune saves an origin that only the backups show', async () => {
-  const { second } = await twoClusters();
-  const keys = await listOriginKeys(second);
-  for (const key of keys) await second.repository.delete(key);
-  expect(await prune(second)).toMatchObject([{ deleted: [] }]);
-  expect(await second.repository.get(keys[0])).toBeDefined();
+  await expect(find(second)).rejects.toMatchObject({ code: 'E_NOT_RESTORABLE' });
 });
 
 async function listOriginKeys({ repository, clusterId }: TestCluster): Promise<string[]> {
@@ -153,12 +144,11 @@ test.each([
   await expect(prune(second)).rejects.toThrow(UnknownVersion);
 });
 
-test('a damaged origin makes a restore ask for --from', async () => {
+test('a damaged origin does not stop a restore', async () => {
   const { second } = await twoClusters();
   const { id } = await takePoint(second, 'second');
   await rewriteOrigin(second, (document) => ({ ...document, garbage: true }));
-  await expect(find(second)).rejects.toThrow(`--from ${idOf(2)}`);
-  expect(await find(second, 'latest', idOf(2))).toMatchObject({ point: { id } });
+  expect(await find(second)).toMatchObject({ point: { id } });
 });
 
 test.each([takePoint, backUp])(

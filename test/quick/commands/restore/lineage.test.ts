@@ -373,28 +373,20 @@ describe('origins that 0.6.0 recorded', () => {
     expect(await (await setUpAgain(site)).codes()).toEqual(['RESTORE_AVAILABLE']);
   });
 
-  test('a restore asks for --from even if the source has gained entries', async () => {
+  test('a refresh of a cluster with another name does not make it production', async () => {
+    const { site, other } = await renamed();
+    other.lose();
+    await other.restore('latest', { from: site.configured });
+    await other.archive('u');
+    site.lose();
+    await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+  });
+
+  test('a cluster with another name is a copy if its source has gained entries', async () => {
     const { site } = await renamed();
     await site.archive('c');
-    expect(await site.codes()).toEqual(['RESTORED_ELSEWHERE']);
     site.lose();
-    await expect(site.plan()).rejects.toThrow('No record says whether it is a replacement or a copy.');
-    expect(await site.restore('latest', { from: site.configured })).toBe('abc');
-  });
-
-  test('a new cluster with the name of the source is offered the renamed cluster too', async () => {
-    const { site, other } = await renamed();
-    const fresh = await site.beside({ id: '00000000-0000-4000-8000-00000000f4e5' });
-    await expect(fresh.plan()).rejects.toThrow(`--from ${other.configured}`);
-  });
-
-  test('the restored cluster needs no --from for its own history, and does not prune its source', async () => {
-    const { other } = await renamed();
-    expect(await other.pruneReplaced()).toMatchObject([
-      { deleted: [], keptBecause: expect.stringContaining('--as-production') },
-    ]);
-    other.lose();
-    expect(await other.restore()).toBe('at');
+    expect(await site.restore()).toBe('abc');
   });
 
   test.each([
@@ -438,25 +430,26 @@ describe('origins that 0.6.0 recorded', () => {
   test.each([
     ['id', {}],
     ['name', { id: STAGING.id }],
-  ])("a cluster with its source's %s is restored completely with --from", async (_, config) => {
-    const { site, time } = await production();
-    const moved = await site.beside(config);
-    await moved.restore(time);
-    await moved.forgetIntent();
-    await site.archive();
-    await moved.archive('n');
-    site.lose();
-    await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
-    expect(await site.restore('latest', { from: moved.configured })).toBe('an');
-  });
+  ])(
+    "a cluster with its source's %s is a replacement, although the source recorded further moments",
+    async (_, config) => {
+      const { site, time } = await production();
+      const moved = await site.beside(config);
+      await moved.restore(time);
+      await moved.forgetIntent();
+      await site.archive();
+      await moved.archive('n');
+      site.lose();
+      expect(await site.restore()).toBe('an');
+    },
+  );
 
-  test('--as-production turns a rehearsal that was never backed up into a copy', async () => {
+  test('a rehearsal that was never backed up is a copy if its source kept running', async () => {
     const { site } = await production();
     const rehearsal = await site.beside();
     await rehearsal.restore();
     await rehearsal.forgetIntent();
     await site.archive('c');
-    await declareProduction(site.open().cluster);
     site.lose();
     expect(await site.restore()).toBe('abc');
   });

@@ -6,7 +6,7 @@ const point = { id: '01JD00000000000000000000AA', at: 1_000 };
 const record = (stage) => ({ source: 'lost', point, replaces: [], servers: [], startedAt: 2_000, stage });
 const [COPYING, OPENING, FINISHED] = ['copying', 'opening', 'finished'].map(record);
 
-const OLD = { source: 'lost', point, logs: [{ logId: 'a' }, { logId: 'b' }], intent: { replaces: [] } };
+const OLD = { source: 'lost', point, logs: [{ logId: 'a' }, { logId: 'b' }] };
 const BEGUN = { ...OLD, intent: { replaces: [], isFinished: false } };
 const ENDED = { ...OLD, intent: { replaces: [], isFinished: true } };
 const OF_OTHER_POINT = { ...ENDED, point: { id: 'other', at: 0 } };

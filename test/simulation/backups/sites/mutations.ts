@@ -6,11 +6,7 @@ function mutation(name: string, code: string, instead: string, profile = 'sites'
 
 /** Bugs with which a restore returns another history than the one that was asked for. Most are rules of 0.6.0. */
 export const SITE_MUTATIONS: readonly Mutation[] = [
-  mutation(
-    'a restore under another name replaces its source',
-    'clusters.get(history)?.name === destination.name;',
-    'true;',
-  ),
+  mutation('a restore under another name replaces its source', 'names.includes(destination.name);', 'true;'),
   mutation(
     'a rebuild installs a restored loglet of which only some copies are complete',
     'copies.every(({ state }) => state.localTail >= end)',
@@ -92,8 +88,8 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'a cluster with a new id hides the loss of one with its name',
-    '...recorded, ...lost]',
-    '...recorded]',
+    '...undecided, ...lost]',
+    '...undecided]',
   ),
   mutation('the last moment before the retention expires', 'isNeeded ? earlier[0] : undefined', 'undefined'),
   ...[

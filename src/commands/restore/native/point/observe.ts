@@ -210,6 +210,6 @@ async function findReplaced(
   const replaces = status.restore?.replaces;
   if (mayChangeRole(status) && asCopy) return [];
   if (mayChangeRole(status) && replaces !== undefined) return replaces;
-  const { lineage } = await ClusterHistories.read(requireArchive(cluster).repository);
+  const { lineage } = await ClusterHistories.read(requireArchive(cluster).repository, cluster);
   return lineage.findRestore(cluster.clusterId)?.replaces ?? replaces ?? [];
 }

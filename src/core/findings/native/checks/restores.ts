@@ -9,7 +9,6 @@ import { exportCommand, type Holding } from '../../../native/reconstruct/holding
 import { isRestoredAs } from '../../../native/restorePoint.ts';
 import type { RestoreState } from '../../../native/restoreState.ts';
 import { exportLaterCommand } from '../../../native/restoreState.ts';
-import type { RestoreOrigin } from '../../../native/restoreStatus.ts';
 import { DAY_MS } from '../../../quantities.ts';
 import { intervals, listed, logsText, momentText } from '../../../text.ts';
 import type { Finding } from '../../finding.ts';
@@ -20,11 +19,9 @@ export function describeReplacement({
   clusterId,
   restoredAt,
   point,
-  intent,
-}: Pick<Restore, 'clusterId' | 'restoredAt' | 'point'> & Pick<RestoreOrigin, 'intent'>): string {
-  const verb = intent.isFinished ? 'has replaced' : 'may have replaced';
+}: Pick<Restore, 'clusterId' | 'restoredAt' | 'point'>): string {
   return (
-    `A restore ${verb} this cluster: cluster ${clusterId} was restored at ${momentText(restoredAt)} to the ` +
+    `A restore has replaced this cluster: cluster ${clusterId} was restored at ${momentText(restoredAt)} to the ` +
     `moment ${formatTime(point.at)}, and does not get the entries that are appended here. If it is production now, ` +
     'move the remaining clients to it, and stop this cluster. If it was only a rehearsal, run `vlog-dr backup --as-production` with this configuration.'
   );

@@ -40,7 +40,7 @@ export async function observeHistories(
 ): Promise<Histories> {
   const view = withSavedListings(repository);
   const [reader, withCuts] = await Promise.all([
-    ClusterHistories.read(view),
+    ClusterHistories.read(view, destination),
     listed ?? listWithCuts(new RestorePoints(view)),
   ]);
   const { lineage, points } = reader;

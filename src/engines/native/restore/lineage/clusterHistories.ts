@@ -3,11 +3,12 @@ import { parseConfigText } from '../../../../config/parse.ts';
 import { largest } from '../../../../core/compare.ts';
 import { ignoreDrError } from '../../../../core/errors.ts';
 import type { ClusterId } from '../../../../core/ids.ts';
+import type { Destination } from '../../../../core/native/lineage/history.ts';
 import type { ClusterProgress, Restore } from '../../../../core/native/lineage/lineage.ts';
 import { ClusterLineage } from '../../../../core/native/lineage/lineage.ts';
 import { listOf, momentText, plural } from '../../../../core/text.ts';
 import { loadConfig } from '../../../../repository/identity.ts';
-import { type Origin, toRestore } from '../../../../repository/native/lineage/origins.ts';
+import type { Origin } from '../../../../repository/native/lineage/origins.ts';
 import type { MeasuredBackups } from '../../../../repository/native/lineage/restores.ts';
 import {
   listGrowth,
@@ -22,6 +23,7 @@ import type { Repository } from '../../../../repository/repository.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { TaskPool, toArray } from '../../../../system/concurrency.ts';
 import { searchCuts } from '../cuts.ts';
+import { inferRestore } from './earlierOrigins.ts';
 
 export type ClassifiedOrigin = Origin & Restore;
 
@@ -45,11 +47,18 @@ export class ClusterHistories {
     this.points = new RestorePoints(repository);
   }
 
-  static async read(repository: Repository): Promise<ClusterHistories> {
+  /** `configured` supplies the name of a cluster that may have no backups yet. */
+  static async read(
+    repository: Repository,
+    configured: Partial<Destination> = {},
+  ): Promise<ClusterHistories> {
     const origins = await readOrigins(repository);
     const histories = new ClusterHistories(repository, origins);
-    for (const { clusterId, intent } of origins)
-      if (intent.name !== undefined) histories.#names.set(clusterId, intent.name);
+    for (const { clusterId, intent } of origins) {
+      if (intent !== undefined) histories.#names.set(clusterId, intent.name);
+      else if (clusterId === configured.clusterId)
+        histories.#names.set(clusterId, (await histories.findName(clusterId)) ?? configured.name);
+    }
     const classified = await TaskPool.each(origins, 1, (origin) => histories.#classify(origin));
     histories.#lineage = new ClusterLineage(classified);
     return histories;
@@ -101,11 +110,8 @@ export class ClusterHistories {
     const name = (await this.findName(clusterId)) ?? 'a cluster of unknown name';
     const { lastAt, entries } = await this.measure(clusterId);
     const restore = this.lineage.findRestore(clusterId);
-    const replacement = this.lineage
-      .listDirectReplacements(clusterId)
-      .findLast(({ intent }) => intent.isFinished);
+    const replacement = this.lineage.listDirectReplacements(clusterId).at(-1);
     const then = replacement?.replaces.find((one) => one.clusterId === clusterId)?.entries;
-    const isRoleUnknown = restore !== undefined && restore.intent.isFinished === undefined;
     const countSince = (before: bigint): string => plural(largest(0n, entries - before), 'entry');
     const description = listOf(
       restore === undefined
@@ -113,8 +119,10 @@ export class ClusterHistories {
         : `${name}, restored at ${momentText(restore.restoredAt)} from cluster ${restore.source}, ` +
             `as of ${momentText(restore.point.at)}.`,
       restore?.isFinished === false && 'That restore was not finished.',
-      isRoleUnknown && 'No record says whether it is a replacement or a copy.',
-      this.lineage.isCopy(clusterId) && 'It is a copy.',
+      this.lineage.isCopy(clusterId) &&
+        (this.lineage.listConnected(clusterId).every((id) => this.#origins.get(id)?.intent)
+          ? 'It is a copy.'
+          : 'It counts as a copy, but the release that restored it did not record whether it is one.'),
       restore !== undefined && `It has backed up ${countSince(sumEnds(restore.logs))} of its own.`,
       replacement &&
         `Another restore replaced it at ${momentText(replacement.restoredAt)}` +
@@ -127,8 +135,12 @@ export class ClusterHistories {
   }
 
   async #classify(origin: Origin): Promise<ClassifiedOrigin> {
-    const isFinished = origin.intent.isFinished ?? (await this.#hasAllLogs(origin));
-    return { ...toRestore(origin), isFinished };
+    const { clusterId, formerId, intent } = origin;
+    if (intent !== undefined) return { ...origin, ...intent };
+    const name = (await this.findName(clusterId)) ?? (formerId && (await this.findName(formerId)));
+    const own = { ...(await this.measure(clusterId)), name };
+    const source = { ...(await this.measure(origin.source)), name: await this.findName(origin.source) };
+    return inferRestore({ origin, own, source, isFinished: await this.#hasAllLogs(origin) }, this.#origins);
   }
 
   /** Whether the backups of a restored cluster show every log of its origin. */

@@ -6,7 +6,7 @@ import { ClusterLineage } from '../../../../core/native/lineage/lineage.ts';
 import { mayBeRestored, restoredPrefix } from '../../../../core/native/restorePoint.ts';
 import { endOfPrefix } from '../../../../repository/keyRange.ts';
 import { dataPrefix, logletOfKey } from '../../../../repository/native/data/format.ts';
-import { listRecords, readRecord, toRestore } from '../../../../repository/native/lineage/origins.ts';
+import { listRecords, readRecord } from '../../../../repository/native/lineage/origins.ts';
 import type { ArchiveLocation } from '../../../../repository/native/location.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { unlessSigned } from '../../../../repository/signed/keyless.ts';
@@ -38,7 +38,7 @@ export async function listUntrustedReplacements(
   for (const [ref] of grouped(await listRecords(view), (one) => one.clusterId).values()) {
     if (ref?.kind !== 'replacement') continue;
     const origin = await ignoreDrError(() => ignorePortError(() => readRecord(view, ref), 'denied'));
-    if (origin !== undefined) claimed.push(toRestore(origin));
+    if (origin !== undefined) claimed.push({ ...origin, ...origin.intent });
     else if (cut !== undefined && (await hasRestoredLoglet(view, ref.clusterId, cut))) {
       const replaces = [{ clusterId, lastAt: 0 }];
       const point = { id: cut.id, at: 0 };
