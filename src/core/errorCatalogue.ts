@@ -333,7 +333,7 @@ export const ERROR_CATALOGUE = {
     hint: 'Upgrade it, and run the command again.',
   },
   E_UNKNOWN_VERSION: {
-    title: 'The data was written by a newer version of vlog-dr',
+    title: 'The data was written by another version of vlog-dr',
     exit: EXIT.refused,
     hint: 'Run the version that wrote it, or a later one. The data is intact: do not delete or format it.',
   },

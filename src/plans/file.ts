@@ -65,7 +65,9 @@ export function decodeSavedPlan<P extends Plan>(
   const otherVersion = () =>
     refusal('E_UNKNOWN_VERSION', {
       message: `${name} was written by a release before 0.8.0, or by a newer version of vlog-dr.`,
-      hint: 'Plan again with this version. If the plan was applied in part, run `vlog-dr assess` to see what remains.',
+      hint:
+        'Plan again with this version. If an older release has applied a part of the plan, finish that run with 0.8.0, ' +
+        'or run `vlog-dr assess` to see what remains.',
       context,
     });
   if (text === '') throw badPlan('It is empty, or too large to read. Plan again.');
