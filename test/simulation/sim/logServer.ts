@@ -54,6 +54,10 @@ export function logServerSeenBy(
         from,
         parts.elapsed,
       ),
+    probePeers: (serverIds) =>
+      network.call(from, to, { what: 'probePeers', timeoutMs: 2 * CONTROL_TIMEOUT_MS }, () =>
+        server.probePeers(serverIds),
+      ),
     reachPeers: (serverIds) =>
       network.call(from, to, { what: 'reachPeers', timeoutMs: 2 * CONTROL_TIMEOUT_MS }, () =>
         server.reachPeers(serverIds),

@@ -5,6 +5,7 @@ import { RestateSandbox } from '../../../support/restate.ts';
 import { startS3 } from '../../../support/s3/s3.ts';
 
 const APPLY = '--apply --yes --accept-loss all --accept-unproven all';
+const RESTORE = 'restore --to latest --apply --yes --accept-unproven all';
 const REBUILD = `rebuild-metastore ${APPLY} --old-metastore-destroyed`;
 
 describeWith('s3', 'Restate', () => {
@@ -55,7 +56,7 @@ describeWith('s3', 'Restate', () => {
         REBUILD,
 
         'empty-nodes --apply --yes',
-        `restore --to latest ${APPLY}`,
+        RESTORE,
       ],
     }));
 
@@ -80,6 +81,6 @@ describeWith('s3', 'Restate', () => {
         for (const store of [repository, partitionSnapshots].filter(Boolean))
           Object.assign(store, tls, { endpoint: await via(store.endpoint) });
       },
-      recoveries: [`restore --to latest ${APPLY}`, 'backups verify'],
+      recoveries: [RESTORE, 'backups verify'],
     }));
 });
