@@ -5,7 +5,7 @@ import { RestateSandbox } from '../../../support/restate.ts';
 import { startS3 } from '../../../support/s3/s3.ts';
 
 const APPLY = '--apply --yes --accept-loss all --accept-unproven all';
-const RESTORE = 'restore --to latest --apply --yes --accept-unproven all';
+const RESTORE = 'restore --to latest --apply --yes --accept-loss all';
 const REBUILD = `rebuild-metastore ${APPLY} --old-metastore-destroyed`;
 
 describeWith('s3', 'Restate', () => {
@@ -52,12 +52,7 @@ describeWith('s3', 'Restate', () => {
         Object.assign(config, tls, { dial: {} });
         for (const address of config.addresses) config.dial[address] = await via(address);
       },
-      recoveries: [
-        REBUILD,
-
-        'empty-nodes --apply --yes',
-        RESTORE,
-      ],
+      recoveries: [REBUILD, 'empty-nodes --apply --yes', RESTORE],
     }));
 
   describe('the admin API', () =>
