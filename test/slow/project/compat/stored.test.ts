@@ -26,7 +26,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
     expect(entries).toHaveLength(50 - TRIMMED - 1);
     await operator.run(`sandbox start ${others.join(' ')}`);
 
-    await expectRuns(operator);
+    await expectRuns(operator, release);
     const [playbookRun] = await readdir(join(operator.dir, 'state/playbooks/runs'));
     expect((await operator.run(`playbook report ${playbookRun}`)).stdout).toContain('KILLED');
     await operator.run('repair --apply --yes');
@@ -55,7 +55,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
 
   test('the runs and backups of a Restate cluster can be read', async () => {
     const operator = await openFixture(release, 'restate');
-    await expectRuns(operator);
+    await expectRuns(operator, release);
     const { snapshots } = await operator.json('backups list');
     expect(snapshots.length).toBeGreaterThan(0);
     for (const snapshot of snapshots)
