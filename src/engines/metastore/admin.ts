@@ -115,7 +115,7 @@ export interface Expectation {
   readonly digests: readonly string[];
 }
 
-/** What the plan expects on each member's host, by name. */
+/** The data that the plan expects on each member's host, by name. */
 export type Expectations = ReadonlyMap<string, Expectation>;
 
 export function describeObstacles(hosts: readonly MemberHost[]): string {

@@ -148,7 +148,7 @@ const BANS: readonly {
 ];
 
 /**
- * What a command offers to other commands: the functions in its `index.ts`, and the schemas of its plans and
+ * A command offers two things to other commands: the functions in its `index.ts`, and the schemas of its plans and
  * results.
  */
 const ENTRY_POINT = /^src\/commands\/[^/]+\/index\.ts$/;
