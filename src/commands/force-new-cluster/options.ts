@@ -49,7 +49,7 @@ export const forceNewCluster = [
         'native',
       ],
       ['--accept-loss <LOG...>', 'give up entries of these logs that only unreachable servers may have'],
-      ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs'],
+      ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs or Restate nodes'],
       ['--old-metastore-destroyed', 'confirm that the old MetaStore can no longer accept writes'],
       [
         '--set-aside <MEMBER>',

@@ -53,7 +53,7 @@ export const rebuildMetastore = [
         '--accept-loss <LOG...>',
         'give up entries that only unreachable servers may have, in these logs or in `all`',
       ],
-      ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs, or for `all`'],
+      ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs or Restate nodes, or for `all`'],
       [
         '--choose-side <LOG=LOGLET...>',
         'keep the side of a fork that contains this loglet, and write the other side to a file',

@@ -15,7 +15,7 @@ import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersConsent {
   readonly acceptLoss: AcceptedLoss;
-  /** Log ids, and `cluster` for guesses about registers that the log-servers know nothing about. */
+  /** Log ids, ids of unreachable nodes, and `cluster` for guesses about the other registers. */
   readonly acceptUnproven: ReadonlySet<string>;
   readonly oldMetaStoreDestroyed: boolean;
   /** The names of the nodes that are declared lost. */
@@ -38,10 +38,18 @@ export function consentNeeded(
   const needs = rebuilt.logs.flatMap(({ logId, problems }) =>
     (['loss', 'unproven'] as const)
       .filter((risk) =>
-        problems.some(({ weighs, isPending }) => weighs === risk && !(isPending && isChecked(logId))),
+        problems.some(
+          ({ weighs, isPending, unreachable }) =>
+            weighs === risk && unreachable === undefined && !(isPending && isChecked(logId)),
+        ),
       )
       .map((risk): Risk => ({ kind: `accept-${risk}`, subject: `${logId}` })),
   );
+  // A consent for each log would also accept the ends that its records turn out not to decide.
+  const unreachable = rebuilt.logs.flatMap(({ problems }) =>
+    problems.flatMap((one) => one.unreachable ?? []),
+  );
+  for (const subject of new Set(unreachable)) needs.push({ kind: 'accept-unproven', subject });
   for (const subject of lostByName(observation, rebuilt)) needs.push({ kind: 'lost', subject });
   if (unknowns.some(({ guessed }) => guessed)) needs.push({ kind: 'accept-unproven', subject: 'cluster' });
   const mayReturn = newEtcd !== undefined && mayServeElsewhere(newEtcd).length > 0;
@@ -82,17 +90,18 @@ function oldStoreCouldReturn(
   return members.length > 0 && silent.length > members.length / 2;
 }
 
-/** `all` covers every log, but not the guesses for the cluster. A node can be given by its name or its id. */
+/** `all` covers every log and node, but not the guesses for the cluster. A node can be given by its name or its id. */
 export function isGiven(
   { kind, subject }: Risk,
   { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed }: RegistersConsent,
   nodes: RebuiltSet['nodes'],
 ): boolean {
   if (kind === 'accept-loss') return acceptLoss.has(subject);
+  const node = nodes.find(({ id, name }) => subject === (kind === 'lost' ? name : toServerId(id)));
+  const spellings = node === undefined ? listOf(subject) : [node.name, toServerId(node.id)];
   if (kind === 'accept-unproven')
-    return acceptUnproven.has(subject) || (subject !== 'cluster' && acceptUnproven.has('all'));
-  if (kind === 'lost')
-    return nodes.some(({ id, name }) => name === subject && (lost?.has(name) || lost?.has(toServerId(id))));
+    return [...spellings, ...listOf(subject !== 'cluster' && 'all')].some((one) => acceptUnproven.has(one));
+  if (kind === 'lost') return spellings.some((one) => lost?.has(one));
   return kind === 'old-metastore-destroyed' && oldMetaStoreDestroyed;
 }
 

@@ -13,7 +13,7 @@ import { guessedSequencers } from '../../../core/restate/rebuild/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
-import { listed, listOf, momentText } from '../../../core/text.ts';
+import { listOf, momentText } from '../../../core/text.ts';
 import {
   changesMembers,
   describeMember,
@@ -219,7 +219,7 @@ function findProblems(
         "every address that the nodes' configuration lists, and plan again. Do not restart any node before " +
         'that: a node that cannot reach one of its etcd addresses exits and loses its cached metadata.',
     // One sentence stands for the pending problems of all logs.
-    ...found.flatMap(({ message, isPending }) => (isPending && calculatedEnds ? [] : message)),
+    ...new Set(found.flatMap(({ message, isPending }) => (isPending && calculatedEnds ? [] : message))),
     rebuilt.logs.some(({ application }) => application !== undefined) &&
       'The partitions roll back to different points in time. A call between two of them may have taken ' +
         'effect on one side only. An invocation that rolls back to an earlier step repeats its later ' +
@@ -273,14 +273,10 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
 /** Returns the assumptions on which the plan depends. They are printed with the plan. */
 function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservation): string[] {
   const names = plan.nodes.map(({ name }) => name).join(', ');
-  const unreachable = plan.nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
   const completed = plan.logs.some((log) => log.completed > 0);
   const { replication } = evidence.stated;
   return listOf(
     `These are all the log-servers of this cluster that may hold records: ${names}.`,
-    unreachable.length > 0 &&
-      `No reachable node runs on an older copy of its disk. If one does, start ${listed(unreachable)} first, ` +
-        'or acknowledged records will be lost.',
     'No other control plane writes to the old store, and `restatectl provision` is not run.',
     ...unsignedAssumption({ isSigned: !usesUnsigned }),
     completed &&

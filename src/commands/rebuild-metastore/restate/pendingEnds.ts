@@ -1,5 +1,5 @@
 import { omitUndefined } from '../../../core/compare.ts';
-import { hasConsent } from '../../../core/consent.ts';
+import { hasConsent, listSubjects } from '../../../core/consent.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import type { RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
@@ -41,6 +41,12 @@ type EndsOfPlan = Pick<RegistersPlan, 'calculatedEnds' | 'logs' | 'needs'>;
 export function awaitsCheck({ calculatedEnds, needs }: EndsOfPlan, log: RestateLogPlan): boolean {
   const isAccepted = hasConsent(needs, 'accept-unproven', log.logId);
   return calculatedEnds !== undefined && log.undecided !== undefined && !isAccepted;
+}
+
+/** Whether the plan cannot be proven without some unreachable node, whatever the records show. */
+export function dependsOnNodes({ logs, needs }: Pick<RegistersPlan, 'logs' | 'needs'>): boolean {
+  const others = ['cluster', ...logs.map(({ logId }) => logId)];
+  return [...listSubjects(needs, 'accept-unproven')].some((subject) => !others.includes(subject));
 }
 
 /** Says what happens to the undecided ends of all logs, and what a consent to them means. */

@@ -107,7 +107,10 @@ function adviseBringingBack(plan: RegistersPlan): Advice | undefined {
     .filter(({ name, state }) => state === 'silent' && !hasConsent(plan.given, 'lost', name))
     .filter(
       ({ id, name }) =>
-        mayHoldStore || hasConsent(missing, 'lost', name) || (id !== undefined && settling.has(id)),
+        mayHoldStore ||
+        hasConsent(missing, 'lost', name) ||
+        hasConsent(missing, 'accept-unproven', name) ||
+        (id !== undefined && settling.has(id)),
     )
     .map(({ name }) => name);
   return names.length === 0 ? undefined : adviseStarting(names);

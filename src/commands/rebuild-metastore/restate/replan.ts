@@ -1,3 +1,4 @@
+import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
 import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/ids.ts';
@@ -49,7 +50,21 @@ export async function replanAndSave(
       effect,
       context: { planId: plan.planId },
     });
-  return { plan: now, keptAs: await keep.save(journal.runId, again.values) };
+  const kept = effect === NOTHING_CHANGED ? now : withEarlierDoubts(now, plan);
+  return { plan: kept, keptAs: await keep.save(journal.runId, again.values) };
+}
+
+/** After its first write, a run may find its own chains in the store. They prove nothing that was unproven before. */
+export function withEarlierDoubts(now: RegistersPlan, earlier: RegistersPlan): RegistersPlan {
+  const logs = now.logs.map((log) => {
+    const before = earlier.logs.find(({ logId }) => logId === log.logId);
+    if (log.verdict !== 'proven' || before?.verdict !== 'unproven' || before.loss.lost.length > 0) return log;
+    const { verdict, problems, undecided } = before;
+    return { ...log, verdict, problems, ...omitUndefined({ undecided }) };
+  });
+  if (logs.every((log, index) => log === now.logs[index])) return now;
+  const problems = [...new Set([...now.problems, ...logs.flatMap((log) => log.problems)])];
+  return { ...now, logs, verdict: 'unproven', problems };
 }
 
 export function readConsent(plan: RegistersPlan): RegistersConsent {

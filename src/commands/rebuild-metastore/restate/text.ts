@@ -1,6 +1,7 @@
 import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { grouped } from '../../../core/compare.ts';
+import { hasConsent } from '../../../core/consent.ts';
 import { describeApplication, describeLoss } from '../../../core/restate/application/applicationText.ts';
 import { describeIgnored, describeRecovered } from '../../../core/restate/application/recoveredServices.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
@@ -18,7 +19,7 @@ import {
 } from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
-import { awaitsCheck } from './pendingEnds.ts';
+import { awaitsCheck, dependsOnNodes } from './pendingEnds.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
 
@@ -70,7 +71,9 @@ const PENDING = 'UNPROVEN SO FAR';
 export function verdictText(plan: RegistersPlan): string {
   const { verdict, unknowns, logs } = plan;
   const isPending =
-    verdict === 'unproven' && logs.every((log) => log.verdict === 'proven' || awaitsCheck(plan, log));
+    verdict === 'unproven' &&
+    !dependsOnNodes(plan) &&
+    logs.every((log) => log.verdict === 'proven' || awaitsCheck(plan, log));
   const word = isPending ? PENDING : verdict.toUpperCase();
   return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
 }
@@ -114,17 +117,21 @@ function summarizeRegisters(registers: RegistersPlan['registers']): string[] {
 }
 
 /**
- * Logs that need no consent share a line with similar logs. `--verbose` shows the segments and positions of
+ * Logs that need no consent of their own share a line with similar logs. `--verbose` shows the segments and positions of
  * each.
  */
 function plainTogether(plan: RegistersPlan): string[] {
-  const { logs } = plan;
-  const isPlain = (log: RestateLogPlan) =>
-    (log.verdict === 'proven' || awaitsCheck(plan, log)) && log.loss.lost.length === 0;
+  const { logs, needs } = plan;
+  const unproven = dependsOnNodes(plan) ? 'UNPROVEN' : PENDING;
+  const isPlain = (log: RestateLogPlan): boolean =>
+    log.loss.lost.length === 0 &&
+    (log.verdict === 'proven' ||
+      awaitsCheck(plan, log) ||
+      (dependsOnNodes(plan) && !hasConsent(needs, 'accept-unproven', log.logId)));
   const plain = logs.filter(isPlain).map(({ logId, verdict, lastSegment, completed, loss }) => ({
     logId,
     text: listOf(
-      `${verdict === 'proven' ? 'PROVEN' : PENDING}; the last segment is ${lastSegment}`,
+      `${verdict === 'proven' ? 'PROVEN' : unproven}; the last segment is ${lastSegment}`,
       completed > 0 && 'segments that are missing from every register were found on the log-servers',
       loss.possiblyLost.length > 0 &&
         'records stored at the end are kept, although they may never have been acknowledged',

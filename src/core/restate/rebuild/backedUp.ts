@@ -1,11 +1,10 @@
 import type { Span } from '../../archive.ts';
-import { decideVerdict } from '../../evidence.ts';
 import { containsCommitQuorum } from '../../quorum.ts';
 import { listed } from '../../text.ts';
 import { membersOf, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, type Problem, toServerId } from '../values.ts';
 import type { RebuiltSet } from './rebuildSet.ts';
-import type { RebuiltLog } from './rebuiltLog.ts';
+import { type RebuiltLog, withProblem } from './rebuiltLog.ts';
 import { type BackedUpEnd, listBlankNodes, type SetEvidence } from './setEvidence.ts';
 
 /** The logs of a set after they were compared with the repository. */
@@ -34,7 +33,7 @@ export function compareWithBackups(
     const hadRecords =
       own.some(({ end }) => end > 1n) || log.segments.some(({ observed }) => observed?.exists);
     if (missing === undefined)
-      return withProblem(log, hadRecords && doubtBlankNodes(log, blank, rebuilt.nodes));
+      return withProblem(log, hadRecords ? doubtBlankNodes(log, blank, rebuilt.nodes) : undefined);
     shortLogs.push(log.logId);
     const message =
       `Log ${log.logId} reached ${missing.to} according to the repository, ` +
@@ -42,12 +41,6 @@ export function compareWithBackups(
     return withProblem({ ...log, lost: [...log.lost, missing] }, { weighs: 'loss', message });
   });
   return { ...rebuilt, logs, shortLogs };
-}
-
-function withProblem(log: RebuiltLog, problem: Problem | false): RebuiltLog {
-  if (problem === false) return log;
-  const problems = [...log.problems, { ...problem, logId: log.logId }];
-  return { ...log, problems, verdict: decideVerdict(problems) };
 }
 
 /** Returns `undefined` if the log is long enough, or if unreachable nodes could hold the rest of it. */
@@ -73,19 +66,16 @@ function doubtBlankNodes(
   { logId, segments }: RebuiltLog,
   blank: readonly ClusterNode[],
   nodes: readonly ClusterNode[],
-): Problem | false {
+): Problem | undefined {
   const last = segments.at(-1);
-  if (last?.segment.kind !== 'replicated' || last.observed === undefined) return false;
+  if (last?.segment.kind !== 'replicated' || last.observed === undefined) return undefined;
   const { nodeset, replication } = last.segment;
   const members = blank.filter(({ id }) => nodeset.includes(id));
   const system = writeSystem(replication, membersOf(nodeset, nodes));
   const names = listed(members.map(({ name }) => name));
-  return (
-    containsCommitQuorum(system, new Set(members.map(({ id }) => toServerId(id)))) && {
-      weighs: 'unproven',
-      message:
-        `Log ${logId} may lack records that only ${names} stored, ` +
-        'because the disks of these nodes are empty.',
-    }
-  );
+  if (!containsCommitQuorum(system, new Set(members.map(({ id }) => toServerId(id))))) return undefined;
+  return {
+    weighs: 'unproven',
+    message: `Log ${logId} may lack records that only ${names} stored, because the disks of these nodes are empty.`,
+  };
 }

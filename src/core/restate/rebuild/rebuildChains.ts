@@ -1,9 +1,7 @@
-import { ascending, largest } from '../../compare.ts';
-import { containsCommitQuorum } from '../../quorum.ts';
 import { listOf } from '../../text.ts';
-import { membersOf, splitLogletId, writeSystem } from '../logs/loglets.ts';
+import { splitLogletId } from '../logs/loglets.ts';
 import { findHeldLogs, withoutHold } from '../nodes/inspection.ts';
-import { type FoundRegister, hasLogs, newestCopy } from '../sets.ts';
+import { type FoundRegister, newestCopy } from '../sets.ts';
 import {
   CHAINS,
   type Chains,
@@ -12,19 +10,11 @@ import {
   missingFact,
   type Problem,
   type Segment,
-  toServerId,
 } from '../values.ts';
 import { rebuildLog } from './rebuildLog.ts';
-import type { LogletAnswer, LogletShape, RebuiltLog } from './rebuiltLog.ts';
-import {
-  asCopy,
-  asMade,
-  isLive,
-  listBlankNodes,
-  nodeIdAt,
-  type RebuiltRegister,
-  type SetEvidence,
-} from './setEvidence.ts';
+import { type LogletAnswer, type LogletShape, type RebuiltLog, withProblem } from './rebuiltLog.ts';
+import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
+import { doubtWitnesses } from './witnesses.ts';
 
 interface RebuiltChains {
   readonly logs: readonly RebuiltLog[];
@@ -83,15 +73,8 @@ function rebuildLogs(
     ),
   );
   const living = new Set(evidence.observed.flatMap(({ ident }) => ident?.node?.id ?? []));
-  const withoutLoglets = listBlankNodes(nodes, evidence).map(({ id }) => id);
-  const blank = new Set(withoutLoglets.length < answering.size ? withoutLoglets : []);
-  // A store or a cache with chains shows that the nodes' disks are those with which the cluster ran last.
-  const hasKeptRunning = evidence.sets.some((set) => set.source !== 'backup' && hasLogs(set));
-  const behind = new Set(
-    hasKeptRunning ? [] : listBehind([...answers.values()], answering, { shape, nodes }),
-  );
   const ids = [...(chains?.logs.keys() ?? []), ...answers.keys()];
-  return [...new Set(ids)]
+  const logs = [...new Set(ids)]
     .sort((a, b) => a - b)
     .flatMap((logId) => {
       const segments = chains?.logs.get(logId);
@@ -100,8 +83,6 @@ function rebuildLogs(
         answers: answers.get(logId) ?? new Map(),
         nodes,
         answering,
-        blank,
-        behind,
         living,
         sequencers,
         records: evidence.records ?? new Map(),
@@ -114,32 +95,11 @@ function rebuildLogs(
       });
       return log === undefined ? [] : [log];
     });
-}
-
-/** Nodes that stop at the same moment differ by the records that were in flight, or that skipped the slowest node. */
-const USUAL_LAG = 64n;
-
-/**
- * A sequencer sends each record to its whole nodeset. If too few answering nodes reach the end of a log, the others
- * were therefore down at that time, or run on older copies of their disks.
- */
-function listBehind(
-  logs: readonly ReadonlyMap<bigint, readonly LogletAnswer[]>[],
-  answering: ReadonlySet<number>,
-  { shape, nodes }: { readonly shape: LogletShape; readonly nodes: readonly ClusterNode[] },
-): number[] {
-  const system = writeSystem(shape.replication, membersOf(shape.nodeset, nodes));
-  return logs.flatMap((loglets) => {
-    const last = [...loglets]
-      .sort(([one], [other]) => ascending(one, other))
-      .map(([, given]) => given.filter(({ copy }) => copy.localTail > 1n))
-      .findLast(({ length }) => length > 0);
-    if (last === undefined) return [];
-    const end = last.map(({ copy }) => copy.localTail).reduce(largest);
-    const holders = last.filter(({ copy }) => end - copy.localTail <= USUAL_LAG).map(({ nodeId }) => nodeId);
-    if (containsCommitQuorum(system, new Set(holders.map(toServerId)))) return [];
-    return shape.nodeset.filter((id) => answering.has(id) && !holders.includes(id));
-  });
+  const store = evidence.sets.find(({ source }) => source === 'store');
+  const isInStore =
+    copy !== undefined && copy.set === store && logs.every(({ completed }) => completed === 0);
+  const doubt = doubtWitnesses(evidence, { nodes, shape, answering, isInStore });
+  return logs.map((log) => withProblem(log, doubt));
 }
 
 /** Groups the log-servers' answers by log, then by loglet. */

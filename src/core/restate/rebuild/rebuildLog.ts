@@ -1,11 +1,10 @@
 import { ascending } from '../../compare.ts';
 import { decideVerdict } from '../../evidence.ts';
 import type { Interval } from '../../ids.ts';
-import { inflect, listed } from '../../text.ts';
 import type { NodeIncarnation } from '../evidence.ts';
 import { logletName, makeLogletId, splitLogletId } from '../logs/loglets.ts';
 import { describeShift } from '../logs/statedLsns.ts';
-import { isReplicated, type Loglet, nodeName, type Problem, type Segment, toServerId } from '../values.ts';
+import { isReplicated, type Loglet, type Problem, type Segment } from '../values.ts';
 import { calculateBases, type FoundLoglet } from './calculatedEnds.ts';
 import {
   assessLoglet,
@@ -33,7 +32,6 @@ export function rebuildLog(evidence: LogEvidence): RebuiltLog | undefined {
   if (!walk.known()) return undefined;
   walk.onward();
   walk.checkEnd();
-  walk.checkWitnesses();
   return walk.result();
 }
 
@@ -206,34 +204,6 @@ class Walk {
         'acknowledged records of a later loglet on their own.',
       assessLoglet(given ?? [], otherwise, nodes).wouldSettle,
     );
-  }
-
-  /**
-   * A log-server with a new disk, or with an older copy of its disk, answers like one that was never sent the later
-   * records. Together with the unreachable nodes, it may have acknowledged records, and even loglets, that no other node
-   * has seen. If the answering nodes stopped at different times, nothing confirms that the newest disk is current.
-   */
-  checkWitnesses(): void {
-    const { logId, answering, blank, behind, otherwise, nodes } = this.#evidence;
-    const silent = otherwise.nodeset.filter((id) => !answering.has(id));
-    if (silent.length === 0 || silentCouldHold(answering, otherwise, nodes)) return;
-    const couldHide = (doubted: ReadonlySet<number>): boolean =>
-      silentCouldHold(new Set([...answering].filter((id) => !doubted.has(id))), otherwise, nodes);
-    const name = (ids: Iterable<number>): string => listed([...ids].map((id) => nodeName(nodes, id)));
-    const report = (reason: string): void =>
-      this.#report(
-        'unproven',
-        `Log ${logId} may have further records on ${name(silent)}, which cannot be reached${reason} ` +
-          'Continuing without those records may LOSE acknowledged work.',
-        [silent.map(toServerId)],
-      );
-    if (couldHide(blank))
-      report(`, because ${name(blank)} may have lost the other copies with an emptied disk.`);
-    else if (couldHide(behind))
-      report(
-        `. ${name(behind)} ${inflect(behind.size, 'is', 'are')} behind the other nodes, ` +
-          'so nothing confirms that no node runs on an older copy of its disk.',
-      );
   }
 
   result(): RebuiltLog {

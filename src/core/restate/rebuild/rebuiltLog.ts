@@ -1,6 +1,6 @@
 import type { Span } from '../../archive.ts';
 import { ascending, largest, smallest } from '../../compare.ts';
-import { isWithin, type Verdict } from '../../evidence.ts';
+import { decideVerdict, isWithin, type Verdict } from '../../evidence.ts';
 import type { Interval, Position, ServerId } from '../../ids.ts';
 import { containsCommitQuorum, isSealQuorum, type QuorumSystem, setsThatWouldSeal } from '../../quorum.ts';
 import type { ApplicationLoss } from '../application/application.ts';
@@ -26,10 +26,6 @@ export interface LogEvidence {
   readonly nodes: readonly ClusterNode[];
   /** Nodes whose log-server answered. */
   readonly answering: ReadonlySet<number>;
-  /** Those of them that hold no loglet of any log, although another node does. */
-  readonly blank: ReadonlySet<number>;
-  /** Those that have missed the end of some log, which is then on fewer of them than its replication asks. */
-  readonly behind: ReadonlySet<number>;
   /** Nodes that kept running when the registers were lost, and still have them cached. */
   readonly living: ReadonlySet<number>;
   /**
@@ -119,6 +115,12 @@ export interface RebuiltLog {
   /** How many segments the register did not have. */
   readonly completed: number;
   readonly problems: readonly Problem[];
+}
+
+export function withProblem(log: RebuiltLog, problem: Problem | undefined): RebuiltLog {
+  if (problem === undefined) return log;
+  const problems = [...log.problems, { ...problem, logId: log.logId }];
+  return { ...log, problems, verdict: decideVerdict(problems) };
 }
 
 export interface LogletAnswer {

@@ -78,14 +78,15 @@ test("identifies nodes by name when they return at each other's addresses", () =
   expect(set.logs[0]?.segments[0]?.observed?.sealedOn).toEqual(['N1', 'N2']);
 });
 
-test('the plan names an unreachable node that joined later only if the operator gives its id', () => {
+test('an unreachable node that joined later leaves the logs unproven, and is listed only if its id is given', () => {
   const plan = (...more: ObservedNode[]) => {
     const set = rebuilt({ sets: [backup], observed: [waiting(1), waiting(2), waiting(3), ...more] });
     return [set.verdict, set.register(NODES)?.from];
   };
   const fourth = { address: 'http://n4/', name: 'n4' };
-  expect(plan(fourth)).toEqual(['proven', 'the backup']);
-  expect(plan({ ...fourth, givenId: 4 })).toEqual(['proven', 'the backup, with n4, which joined later']);
+  expect(plan()).toEqual(['proven', 'the backup']);
+  expect(plan(fourth)).toEqual(['unproven', 'the backup']);
+  expect(plan({ ...fourth, givenId: 4 })).toEqual(['unproven', 'the backup, with n4, which joined later']);
 });
 
 test('counts a stopped node known only from its directory, because it and an unreachable node may hold a later loglet', () => {

@@ -95,8 +95,11 @@ describe('the end of a log', () => {
     ['sealed 9/9', [1], 'undecided'],
     ['open 9/9', [1], 'undecided'],
   ])('that is "%s" on nodes %j of three is %s', (told, answering, last) => {
-    const verdict = last === 'undecided' ? 'unproven' : 'proven';
-    expect(rebuiltFrom([FIRST], [told], answering)).toMatchObject({ last, verdict });
+    const log = rebuiltFrom([FIRST], [told], answering);
+    expect(log.last).toBe(last);
+    // Two nodes decide the end, provided that their disks are current.
+    const unreachable = last === 'undecided' ? undefined : ['N3'];
+    expect(log.problems.map((problem) => problem.unreachable)).toEqual([unreachable]);
   });
 
   test('has an unbounded range at risk while a write quorum is unreachable, and lists the nodes to bring back', () => {
@@ -108,62 +111,6 @@ describe('the end of a log', () => {
         wouldSettle: [['N2'], ['N3']],
       },
     ]);
-  });
-
-  test('is unproven if a node with an empty disk and an unreachable one could have continued it', () => {
-    const sets = [found('backup', 'backup B')];
-    const withThird = (third: string) =>
-      new Map([
-        ['http://n1/', [copy(0, 0, 'open 9/9')]],
-        ['http://n3/', [copy(0, 0, third)]],
-      ]);
-    expect(rebuilt({ sets, stored: withThird('open 9/9') }).verdict).toBe('proven');
-    expect(rebuilt({ sets, stored: withThird('open 1/1') }).logs[0].problems).toMatchObject([
-      { weighs: 'unproven', message: expect.stringContaining('n3 may have lost'), wouldSettle: [['N2']] },
-    ]);
-  });
-
-  describe('with a node unreachable, if only one other node has records of a last loglet,', () => {
-    const stored = new Map([
-      ['http://n1/', [copy(0, 0, 'sealed 9/9'), copy(0, 1, 'open 5/5'), copy(1, 0, 'open 9/9')]],
-      ['http://n3/', [copy(0, 0, 'open 9/9'), copy(1, 0, 'open 4/4')]],
-    ]);
-    const chains = new Map([
-      [0, [FIRST, segment(0, 1, 9n)]],
-      [1, [segment(1, 0, 1n)]],
-    ]);
-
-    test('is unproven in every log, because that disk may be an older copy', () => {
-      const { logs } = rebuilt({ sets: [found('backup', 'backup B', { chains })], stored });
-      const doubt = {
-        weighs: 'unproven',
-        message: expect.stringContaining('n3 is behind'),
-        wouldSettle: [['N2']],
-      };
-      expect(logs.map(({ problems }) => problems)).toMatchObject([[doubt], [doubt]]);
-    });
-
-    test.each(['store', 'cache'])('is proven if the %s shows that the cluster has kept running', (source) => {
-      expect(rebuilt({ sets: [found(source, 'a live source', { chains })], stored }).verdict).toBe('proven');
-    });
-
-    test('is proven once that node answers', () => {
-      const all = new Map([...stored, ['http://n2/', stored.get('http://n1/')]]);
-      expect(rebuilt({ sets: [found('backup', 'backup B', { chains })], stored: all }).verdict).toBe(
-        'proven',
-      );
-    });
-  });
-
-  test.each([
-    ['a few records', 'proven', 'open 290/290'],
-    ['hundreds of records', 'unproven', 'open 90/90'],
-  ])('with a node unreachable and another one %s behind, is %s', (_, verdict, behind) => {
-    const stored = new Map([
-      ['http://n1/', [copy(0, 0, 'open 300/300')]],
-      ['http://n3/', [copy(0, 0, behind)]],
-    ]);
-    expect(rebuilt({ sets: [found('backup', 'backup B')], stored }).verdict).toBe(verdict);
   });
 
   test('is not judged if its segment is of an unknown kind', () => {

@@ -241,7 +241,7 @@ describe('a rebuild from the log-servers alone', () => {
     expect(rebuilt({}).says).toContain('Give `--replication`');
   });
 
-  test('is proven with two of three log-servers for {node: 2}, once the id of the lost one is given', () => {
+  test('finds the ends with two of three log-servers for {node: 2}, once the id of the lost one is given', () => {
     const stored = everywhere({ 0: ['sealed 11/11', 'sealed 6/6', 'open 4/3'] }, [1, 3]);
     const gone = { address: 'http://n2/', name: 'n2' };
     const observed = [waiting(1), gone, waiting(3)];
@@ -252,7 +252,7 @@ describe('a rebuild from the log-servers alone', () => {
       stated,
       ...writtenByOneLeader(10, 5, 3),
     });
-    expect(set.verdict).toBe('proven');
+    expect(set.logs[0]?.problems).toMatchObject([{ unreachable: ['N2'] }]);
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
   });
 

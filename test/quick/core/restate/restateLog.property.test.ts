@@ -129,8 +129,6 @@ function rebuild(history: History, bits: number, options: { withRecords: boolean
     ...(known.length > 0 && { chain: { segments: known, from: 'a backup' } }),
     answers: answersOf(history, bits, options.withRecords),
     answering: new Set(otherwise.nodeset.filter((id) => (bits >> (id - 1)) & 1)),
-    blank: new Set(),
-    behind: new Set(),
     living: new Set(),
     sequencers: new Map(
       history.loglets.map((_, index) => [makeLogletId(LOG, index), { id: 1, generation: 1 }]),

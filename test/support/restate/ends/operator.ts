@@ -10,7 +10,12 @@ export interface Report {
   readonly verdict: string;
   readonly needs: readonly string[];
   readonly inputs?: readonly MissingInput[];
-  readonly logs: readonly { readonly logId: string; readonly verdict: string; readonly problems: string[] }[];
+  readonly logs: readonly {
+    readonly logId: string;
+    readonly verdict: string;
+    readonly problems: string[];
+    readonly undecided?: string[];
+  }[];
 }
 
 export const REBUILD = ['rebuild-metastore', '--from-loglets'];

@@ -81,9 +81,9 @@ async function recover(
   }
 }
 
-/** Returns the first reason of each log. */
+/** Returns the first reason of each log with an undecided end. */
 function listReasons({ logs }: Report): string[] {
-  return logs.flatMap(({ problems }) => problems.slice(0, 1));
+  return logs.flatMap(({ problems, undecided }) => (undecided ? problems.slice(0, 1) : []));
 }
 
 /** After a consent, wrong LSNs and their consequences are only recorded, because the operator has accepted them. */
@@ -102,17 +102,18 @@ async function judge(
   Object.assign(row, { wrongLsns: misplaced?.length, firstWrong: misplaced?.[0] });
   if (isGuessed) {
     expect(verdict, 'the verdict after a consent').not.toBe('proven');
-    const proven = truth.filter(({ logId }) =>
-      logs.some((log) => log.logId === `${logId}` && log.verdict === 'proven'),
+    const decided = truth.filter(({ logId }) =>
+      logs.some((log) => log.logId === `${logId}` && log.undecided === undefined),
     );
-    if (chains) expect(findMisplaced(proven, chains), 'wrong LSNs in proven logs').toEqual([]);
+    if (chains) expect(findMisplaced(decided, chains), 'wrong LSNs in decided logs').toEqual([]);
     row.faults = await findFaults(sandbox, down).catch((error) => [messageOf(error)]);
     return;
   }
   expect(misplaced, 'wrong LSNs without a consent').toEqual([]);
   expect([0, 3], result.stdout + result.stderr).toContain(result.code);
-  expect(new Set(row.logs as string[]), 'the verdicts of the logs without a consent').toEqual(
-    new Set(['proven']),
+  // While a node is down, only the operator knows that the other disks are current.
+  expect(new Set(row.logs as string[]), 'the verdicts of the logs whose ends were decided').toEqual(
+    new Set([down === undefined ? 'proven' : 'unproven']),
   );
   row.faults = await findFaults(sandbox, down);
   expect(row.faults).toEqual([]);

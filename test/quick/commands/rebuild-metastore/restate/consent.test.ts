@@ -24,6 +24,13 @@ test('`all` accepts a risk for every log, but not unproven cluster metadata', ()
   expect(given('--accept-unproven cluster', 'cluster')).toBe(true);
 });
 
+test('the consent for an unreachable node names it by name or id, and does not cover a log', () => {
+  expect(['N2', 'n2', 'all', 'N3', '2'].map((word) => given('--accept-unproven N2', word))).toEqual([
+    ...[true, true, true, false, false],
+  ]);
+  expect(given('--accept-unproven 2', 'N2')).toBe(false);
+});
+
 test('`--lost` accepts the name of a node or the id that Restate prints', () => {
   expect([given('--lost n2', 'n2'), given('--lost n2', 'N2'), given('--lost n2', 'N3')]).toEqual([
     ...[true, true, false],

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { planRegisters } from '../../../../../src/commands/rebuild-metastore/restate/plan.ts';
+import { withEarlierDoubts } from '../../../../../src/commands/rebuild-metastore/restate/replan.ts';
 import { registersText } from '../../../../../src/commands/rebuild-metastore/restate/text.ts';
 import { CHAINS, PARTITIONS } from '../../../../../src/core/restate/values.ts';
 import { decodeSet } from '../../../../../src/engines/restate/format/decode.ts';
@@ -20,7 +21,10 @@ function plan({ observed = [1, 2, 3].map((id) => waiting(id)), kind = 'etcd', ac
     evidence: evidence({
       observed,
       sets: [decodeSet('backup', 'backup B', BACKUP).set],
-      stored: everywhere({ 0: ['sealed 11/11', 'open 5/5'] }),
+      stored: everywhere(
+        { 0: ['sealed 11/11', 'open 5/5'] },
+        observed.map((_, index) => index + 1),
+      ),
       stated: STATED,
     }),
     nodes: observed.map(({ address, ident }) => ({
@@ -65,6 +69,34 @@ describe('a plan with an end that no register states', () => {
 
   test('checks the end if the run restarts that node anyway', () => {
     expect(plan({ observed: ONE_RUNNING, kind: 'builtin' }).decision).toBe('apply');
+  });
+});
+
+describe('a plan with a node that is unreachable, while the others wait', () => {
+  const observed = [waiting(1), waiting(2)];
+
+  test('needs a consent for that node, and says so once', () => {
+    const { decision, needs, text } = plan({ observed });
+    expect([decision, needs]).toEqual(['refuse', ['--accept-unproven N3', '--accept-unproven cluster']]);
+    expect(text).not.toMatch(/\bPROVEN|SO FAR/);
+    expect(text.match(/put back from a snapshot/g)).toHaveLength(1);
+  });
+
+  test('still stops at an undecided end after that consent', () => {
+    const { decision, text } = plan({ observed, accepted: ['N3'] });
+    expect(decision).toBe('apply');
+    expect(text).toContain('stops before any partition starts');
+  });
+
+  test('stays unproven if the run plans again, and finds its own chains in the store', () => {
+    const earlier = plan({ observed, accepted: ['N3', '0'] });
+    const logs = earlier.logs.map(({ undecided: _, ...log }) => ({
+      ...log,
+      verdict: 'proven',
+      problems: [],
+    }));
+    const again = withEarlierDoubts({ ...earlier, verdict: 'proven', logs, problems: [] }, earlier);
+    expect(again).toMatchObject({ verdict: 'unproven', logs: earlier.logs });
   });
 });
 
