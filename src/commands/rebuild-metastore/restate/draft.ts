@@ -9,8 +9,10 @@ import { compareWithBackups } from '../../../core/restate/rebuild/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/rebuild/giveUp.ts';
 import type { PlannedRegister } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { withProblem } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { guessedSequencers } from '../../../core/restate/rebuild/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
+import { doubtUnseen } from '../../../core/restate/rebuild/witnesses.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
@@ -61,14 +63,17 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const { evidence, backedUp, ignoredRegisters = [] } = observation;
   const { missing = [], archivedUntil } = observation.lostMajority ?? {};
   const whole = rebuildSet(evidence);
-  const rebuilt = compareWithBackups(withoutLost(whole, evidence), evidence, backedUp?.ends ?? []);
-  const repositoryAhead = rebuilt.shortLogs.length > 0 && {
-    logs: rebuilt.shortLogs,
+  const compared = compareWithBackups(withoutLost(whole, evidence), evidence, backedUp?.ends ?? []);
+  const repositoryAhead = compared.shortLogs.length > 0 && {
+    logs: compared.shortLogs,
     ...omitUndefined({ dataUntil: backedUp?.dataUntil }),
   };
-  const written = input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers;
+  const written = input.isInspection ? registersForInspection(whole, compared, evidence) : compared.registers;
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
+  const isUnchanged = newEtcd === undefined && registers.every(({ action }) => action === 'keep');
+  const unseen = isUnchanged ? doubtUnseen(evidence, compared.nodes) : undefined;
+  const rebuilt = { ...compared, logs: compared.logs.map((log) => withProblem(log, unseen)) };
   const verdict = verdictOfSet(rebuilt);
   const nodes = planNodes(observation, rebuilt);
   const pending = listPendingLogs(rebuilt.logs, nodes, observation);

@@ -223,13 +223,18 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
 }
 
 /** The plan's verdict may have been pending, so the result states the final one. */
-function describeVerdict({ verdict, logs }: RegistersPlan): string[] {
+function describeVerdict(plan: RegistersPlan): string[] {
+  const { verdict, logs, nodes } = plan;
+  const silent = nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
   const idsWith = (isIt: (log: RestateLogPlan) => boolean): string[] =>
     logs.filter(isIt).map(({ logId }) => logId);
   const unproven = idsWith((log) => log.verdict !== 'proven');
   const guessed = idsWith(({ undecided }) => undecided !== undefined);
   return listOf(
     `Verdict on the logs: ${verdict.toUpperCase()}${unproven.length > 0 ? ` for ${logsText(unproven)}` : ''}.`,
+    dependsOnNodes(plan) &&
+      `ATTENTION: The logs continue without the records on ${names(silent)}. If another disk was empty or an older copy, ` +
+        'acknowledged work is missing, and may exist only there.',
     guessed.length > 0 &&
       `ATTENTION: Ends of segments were guessed in ${logsText(guessed)}. ${RISK_OF_WRONG_END}`,
   );

@@ -1,7 +1,7 @@
 import { listOf } from '../../text.ts';
 import { splitLogletId } from '../logs/loglets.ts';
 import { findHeldLogs, withoutHold } from '../nodes/inspection.ts';
-import { type FoundRegister, newestCopy } from '../sets.ts';
+import { type FoundRegister, hasLogs, newestCopy } from '../sets.ts';
 import {
   CHAINS,
   type Chains,
@@ -14,7 +14,7 @@ import {
 import { rebuildLog } from './rebuildLog.ts';
 import { type LogletAnswer, type LogletShape, type RebuiltLog, withProblem } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
-import { doubtWitnesses } from './witnesses.ts';
+import { doubtLastCopies, doubtWitnesses } from './witnesses.ts';
 
 interface RebuiltChains {
   readonly logs: readonly RebuiltLog[];
@@ -99,7 +99,12 @@ function rebuildLogs(
   const isInStore =
     copy !== undefined && copy.set === store && logs.every(({ completed }) => completed === 0);
   const doubt = doubtWitnesses(evidence, { nodes, shape, answering, isInStore });
-  return logs.map((log) => withProblem(log, doubt));
+  const isAtRest = !evidence.sets.some((set) => set.source !== 'backup' && hasLogs(set));
+  return logs.map((log) => {
+    const loglets = isAtRest ? answers.get(log.logId) : undefined;
+    const short = loglets && doubtLastCopies(loglets, { nodes, shape, answering });
+    return withProblem(withProblem(log, short), doubt);
+  });
 }
 
 /** Groups the log-servers' answers by log, then by loglet. */

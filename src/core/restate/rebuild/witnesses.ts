@@ -1,9 +1,10 @@
+import { ascending, largest } from '../../compare.ts';
 import { containsCommitQuorum } from '../../quorum.ts';
 import { inflect, listed } from '../../text.ts';
-import { membersOf, writeSystem } from '../logs/loglets.ts';
+import { logletName, membersOf, writeSystem } from '../logs/loglets.ts';
 import { hasLogs } from '../sets.ts';
 import { CHAINS, type ClusterNode, nodeName, type Problem, toServerId } from '../values.ts';
-import type { LogletShape } from './rebuiltLog.ts';
+import type { LogletAnswer, LogletShape } from './rebuiltLog.ts';
 import { listBlankNodes, nodeIdAt, type SetEvidence } from './setEvidence.ts';
 
 interface Testimony {
@@ -54,6 +55,53 @@ export function doubtWitnesses(evidence: SetEvidence, testimony: Testimony): Pro
     `Nothing shows that the cluster last ran on the present ${disks}. ` +
       'If any disk was put back from a snapshot or another copy, continuing may LOSE acknowledged work.',
   );
+}
+
+/**
+ * An acknowledged record was stored on a write quorum. If fewer nodes reach it now, the others have lost it, and
+ * Restate can seal the loglet without the remaining holders. Only the answers of a cluster at rest can be compared.
+ */
+export function doubtLastCopies(
+  loglets: ReadonlyMap<bigint, readonly LogletAnswer[]>,
+  { nodes, shape, answering }: Omit<Testimony, 'isInStore'>,
+): Problem | undefined {
+  const last = [...loglets]
+    .sort(([one], [other]) => ascending(one, other))
+    .findLast(([, given]) => given.some(({ copy }) => copy.knownGlobalTail > 1n));
+  if (last === undefined) return undefined;
+  const [logletId, given] = last;
+  const acknowledged = given.map(({ copy }) => copy.knownGlobalTail).reduce(largest);
+  const holders = given.filter(({ copy }) => copy.localTail >= acknowledged).map(({ nodeId }) => nodeId);
+  const short = shape.nodeset.filter((id) => answering.has(id) && !holders.includes(id));
+  const others = shape.nodeset.filter((id) => !short.includes(id)).map(toServerId);
+  const system = writeSystem(shape.replication, membersOf(shape.nodeset, nodes));
+  if (containsCommitQuorum(system, new Set(others))) return undefined;
+  const names = listed(short.map((id) => nodeName(nodes, id)));
+  return {
+    weighs: 'unproven',
+    message:
+      `The last acknowledged records of loglet ${logletName(logletId)} have too few copies, because they are missing on ${names}. ` +
+      'A disk was replaced, or is an older copy. Put the current disks back if you have them. ' +
+      'Otherwise Restate may end the loglet before those records, and LOSE their work.',
+  };
+}
+
+/** A rebuild that finds nothing to write has still not seen whether these nodes contradict the chains. */
+export function doubtUnseen(evidence: SetEvidence, nodes: readonly ClusterNode[]): Problem | undefined {
+  const answering = [...evidence.stored.keys()].map((address) => nodeIdAt(evidence, nodes, address));
+  const silent = nodes.filter(
+    ({ id, roles, storageState }) =>
+      roles.includes('log-server') && storageState !== 'disabled' && !answering.includes(id),
+  );
+  if (silent.length === 0) return undefined;
+  return {
+    weighs: 'unproven',
+    message:
+      `The chains could not be compared with the records on ${listed(silent.map(({ name }) => name))}. ` +
+      'That matters only if the disk of another node was replaced, or put back from a snapshot.',
+    // Nothing is written, so there is nothing to consent to.
+    unreachable: [],
+  };
 }
 
 /** The unreachable nodes of the configuration that no register lists. They may have joined after the newest copy. */

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
+import { doubtUnseen } from '../../../../src/core/restate/rebuild/witnesses.ts';
 import { CHAINS } from '../../../../src/core/restate/values.ts';
-import { copy, found, live, segment, waiting } from '../../../support/restate/evidence.ts';
+import { copy, evidence, found, live, node, segment, waiting } from '../../../support/restate/evidence.ts';
 import { CACHED, rebuilt } from './rebuilt.ts';
 
 const BACKUP = found('backup', 'backup B');
@@ -17,6 +18,21 @@ function storedOn(first: string, third = first) {
 function doubting(words: string) {
   return [{ weighs: 'unproven', message: expect.stringContaining(words), unreachable: ['N2'] }];
 }
+
+test.each([
+  ['one node has', 'open 90/88', 'unproven'],
+  ['a write quorum has', 'open 298/290', 'proven'],
+])('after a restart of all nodes, a log whose acknowledged end %s', (_, second, verdict) => {
+  const stored = new Map([...storedOn('open 300/298', 'open 90/88'), ['http://n2/', [copy(0, 0, second)]]]);
+  expect(rebuilt({ sets: [BACKUP], stored }).verdict).toBe(verdict);
+});
+
+test('the chains in a store are not confirmed without the unreachable log-servers', () => {
+  const nodes = [1, 2, 3].map((id) => node(id));
+  const given = evidence({ stored: storedOn('open 9/9') });
+  expect(doubtUnseen(given, nodes)?.message).toContain('the records on n2.');
+  expect(doubtUnseen(given, nodes.with(1, { ...node(2), storageState: 'disabled' }))).toBeUndefined();
+});
 
 describe('while a node is unreachable, a log', () => {
   test.each([
