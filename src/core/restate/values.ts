@@ -181,8 +181,11 @@ export interface Problem {
   readonly message: string;
   /** Sets of nodes. The problem would be settled if any one of these sets answered. */
   readonly wouldSettle?: readonly (readonly string[])[];
-  /** Present if the doubt is about these nodes, and is the same for all logs. Its consent names them. */
-  readonly unreachable?: readonly string[];
+  /**
+   * The nodes that the consent names instead of the log. The list is empty if the rebuild takes no risk of its own, and
+   * so needs no consent.
+   */
+  readonly consentFor?: readonly string[];
   /** Present if evidence that cannot be read yet may settle the problem. */
   readonly isPending?: true;
   /** The value with which the operator can settle the problem. */

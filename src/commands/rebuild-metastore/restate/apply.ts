@@ -23,7 +23,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
 import { type Step, StepResult, type Steps } from '../../../runs/step.ts';
 import { silentReporter } from '../../../system/ports.ts';
-import { calculatedEndsSteps, checksEnds } from './calculatedEnds.ts';
+import { calculatedEndsSteps, checksEnds, copyFirstStep } from './calculatedEnds.ts';
 import { prepareStoreSteps } from './prepareStore.ts';
 import type { SavedInput } from './replan.ts';
 import { type RegistersApplyInput, replanAndSave, type SavedRebuild, withSaved } from './replan.ts';
@@ -52,6 +52,7 @@ export function registersSteps(plan: Draft<RegistersPlan>): Procedure<RegistersA
           `and save all ${plan.registers.length} registers to a file that only you can read.`,
         run: (input) => replanAndSave(input),
       }),
+      copyFirstStep(plan, saved),
       ...(plan.newEtcd === undefined ? inPlaceSteps(plan, saved) : etcdSteps(plan, plan.newEtcd, saved)),
       ...steps,
     ],

@@ -5,9 +5,10 @@ import type { Verdict } from '../../../core/evidence.ts';
 import { logletNamed } from '../../../core/restate/logs/loglets.ts';
 import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
-import { adviceText, listed } from '../../../core/text.ts';
+import { adviceText, capital, listed } from '../../../core/text.ts';
 import { PLACEHOLDER_VERSION, requireValue } from '../../../engines/restate/format/placeholders.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
+import { copyLastRecords } from '../../../engines/restate/observe/copyLastRecords.ts';
 import { askSequencers } from '../../../engines/restate/observe/corrections.ts';
 import { fillStore } from '../../../engines/restate/registers/fill.ts';
 import type { Draft } from '../../../plans/plan.ts';
@@ -16,6 +17,7 @@ import type { Step, StepResult } from '../../../runs/step.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { draftRegisters } from './draft.ts';
 import { observeForRebuild } from './observe.ts';
+import { copiesFirst, hasRecordsToCopy } from './pendingEnds.ts';
 import {
   lossesBeyond,
   type RegistersApplyInput,
@@ -56,6 +58,7 @@ export function calculatedEndsSteps(
       isNeeded,
       run: (input) => planChainsAgain(withSaved(input, saved)),
     }),
+    { ...copyStep(saved), summary, isNeeded: () => isNeeded() && hasRecordsToCopy(saved.value.plan) },
     {
       name: 'start the partitions',
       summary,
@@ -64,6 +67,21 @@ export function calculatedEndsSteps(
       run: (input) => writeWithheld(withSaved(input, saved)),
     },
   ];
+}
+
+export function copyFirstStep(
+  plan: Draft<RegistersPlan>,
+  saved: StepResult<SavedRebuild>,
+): Step<RegistersApplyInput> | false {
+  return copiesFirst(plan) && { ...copyStep(saved), isNeeded: () => copiesFirst(saved.value.plan) };
+}
+
+function copyStep(saved: StepResult<SavedRebuild>): Step<RegistersApplyInput> {
+  return {
+    name: 'copy the last records',
+    describe: 'Seal each loglet whose last records are on too few nodes, and copy them to the other nodes.',
+    run: (input) => copyLastRecords(withSaved(input, saved)),
+  };
 }
 
 /** Returns the verdict of a run, which may be better than that of its reviewed plan. */
@@ -77,14 +95,16 @@ async function planChainsAgain(input: SavedInput): Promise<SavedRebuild> {
   const { plan, keep, keptAs, journal } = input;
   const { plan: again, values } = await planWithRecords(input);
   const reasons =
-    again.decision === 'refuse' ? again.problems : lossesBeyond(plan, again).map((one) => `${one}.`);
+    again.decision === 'refuse'
+      ? again.problems.filter((one) => !plan.problems.includes(one))
+      : lossesBeyond(plan, again).map((one) => `${capital(one)}.`);
   if (again.decision === 'refuse' || reasons.length > 0)
     throw new DrError('E_PLAN_OUT_OF_DATE', {
-      message: `The recovery has stopped before any partition started. ${reasons.join(' ')}`,
+      message: `The recovery has stopped before any partition started. ${reasons[0] ?? again.problems.join(' ')}`,
       effect: 'No record was changed.',
       hint:
         `Run ${adviceText(nextCommand('rebuild-metastore', '--from-loglets'))}. ` +
-        'It uses any backup or node that you have added, and names the consents that are still needed.',
+        'It uses any backup or node that you have added, and lists all problems and the consents that they need.',
       context: { planId: plan.planId },
     });
   const registers = plan.registers.map((one) => {

@@ -15,7 +15,7 @@ import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersConsent {
   readonly acceptLoss: AcceptedLoss;
-  /** Log ids, ids of unreachable nodes, and `cluster` for guesses about the other registers. */
+  /** Log ids, names or ids of nodes, and `cluster` for guesses about the other registers. */
   readonly acceptUnproven: ReadonlySet<string>;
   readonly oldMetaStoreDestroyed: boolean;
   /** The names of the nodes that are declared lost. */
@@ -39,17 +39,15 @@ export function consentNeeded(
     (['loss', 'unproven'] as const)
       .filter((risk) =>
         problems.some(
-          ({ weighs, isPending, unreachable }) =>
-            weighs === risk && unreachable === undefined && !(isPending && isChecked(logId)),
+          ({ weighs, isPending, consentFor }) =>
+            weighs === risk && consentFor === undefined && !(isPending && isChecked(logId)),
         ),
       )
       .map((risk): Risk => ({ kind: `accept-${risk}`, subject: `${logId}` })),
   );
   // A consent for each log would also accept the ends that its records turn out not to decide.
-  const unreachable = rebuilt.logs.flatMap(({ problems }) =>
-    problems.flatMap((one) => one.unreachable ?? []),
-  );
-  for (const subject of new Set(unreachable)) needs.push({ kind: 'accept-unproven', subject });
+  const doubted = rebuilt.logs.flatMap(({ problems }) => problems.flatMap((one) => one.consentFor ?? []));
+  for (const subject of new Set(doubted)) needs.push({ kind: 'accept-unproven', subject });
   for (const subject of lostByName(observation, rebuilt)) needs.push({ kind: 'lost', subject });
   if (unknowns.some(({ guessed }) => guessed)) needs.push({ kind: 'accept-unproven', subject: 'cluster' });
   const mayReturn = newEtcd !== undefined && mayServeElsewhere(newEtcd).length > 0;
@@ -123,6 +121,7 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
     ...(log.archived && { archived: describeArchived(log.archived) }),
     ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
     ...(log.undecided && { undecided: log.undecided.loglets.map(logletName) }),
+    ...(log.toCopy && { toCopy: { ...log.toCopy, logletId: logletName(log.toCopy.logletId) } }),
     problems: log.problems.map(({ message }) => message),
     wouldSettle: distinctSets(log.problems.flatMap(({ wouldSettle }) => (wouldSettle ?? []) as ServerId[][])),
     orphans: [],

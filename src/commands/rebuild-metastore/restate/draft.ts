@@ -9,10 +9,8 @@ import { compareWithBackups } from '../../../core/restate/rebuild/backedUp.ts';
 import { registersForInspection, withoutLost } from '../../../core/restate/rebuild/giveUp.ts';
 import type { PlannedRegister } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuild/rebuildSet.ts';
-import { withProblem } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { guessedSequencers } from '../../../core/restate/rebuild/sequencers.ts';
 import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
-import { doubtUnseen } from '../../../core/restate/rebuild/witnesses.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
@@ -34,7 +32,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import type { RebuildObservation } from './observe.ts';
-import { describeEnds, handOver, listPendingLogs, withHandedOver } from './pendingEnds.ts';
+import { describeEnds, handOver, listPendingLogs, withHandedOver, withoutLateCopy } from './pendingEnds.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 export interface RegistersPlanInput {
@@ -63,17 +61,14 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const { evidence, backedUp, ignoredRegisters = [] } = observation;
   const { missing = [], archivedUntil } = observation.lostMajority ?? {};
   const whole = rebuildSet(evidence);
-  const compared = compareWithBackups(withoutLost(whole, evidence), evidence, backedUp?.ends ?? []);
-  const repositoryAhead = compared.shortLogs.length > 0 && {
-    logs: compared.shortLogs,
+  const rebuilt = compareWithBackups(withoutLost(whole, evidence), evidence, backedUp?.ends ?? []);
+  const repositoryAhead = rebuilt.shortLogs.length > 0 && {
+    logs: rebuilt.shortLogs,
     ...omitUndefined({ dataUntil: backedUp?.dataUntil }),
   };
-  const written = input.isInspection ? registersForInspection(whole, compared, evidence) : compared.registers;
+  const written = input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers;
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
-  const isUnchanged = newEtcd === undefined && registers.every(({ action }) => action === 'keep');
-  const unseen = isUnchanged ? doubtUnseen(evidence, compared.nodes) : undefined;
-  const rebuilt = { ...compared, logs: compared.logs.map((log) => withProblem(log, unseen)) };
   const verdict = verdictOfSet(rebuilt);
   const nodes = planNodes(observation, rebuilt);
   const pending = listPendingLogs(rebuilt.logs, nodes, observation);
@@ -100,7 +95,14 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
       : isGiven(risk, consent, rebuilt.nodes),
   );
   const guessed = guessedSequencers(rebuilt.logs);
-  const ends = pending.flatMap(({ undecided }) => undecided?.loglets ?? []);
+  const ends = [
+    ...new Set(
+      pending.flatMap((log) => [
+        ...(log.undecided?.loglets ?? []),
+        ...(log.toCopy ? [log.toCopy.logletId] : []),
+      ]),
+    ),
+  ];
   const { kind, state, detail } = observation.store;
   const body: Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions' | 'decision' | 'problems'> = {
     schemaVersion: 1,
@@ -114,7 +116,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     store: { kind, state, ...(detail !== undefined && { detail }) },
     hands: observation.controlledBy,
     registers,
-    logs: rebuilt.logs.map((log) => describeLog(log, registers)),
+    logs: rebuilt.logs.map((log) => describeLog(withoutLateCopy(log, pending), registers)),
     nodes,
     ...(guessed.length > 0 && { guessedSequencers: guessed.map(logletName) }),
     ...(ends.length > 0 && { calculatedEnds: ends.map(logletName) }),
@@ -282,6 +284,7 @@ function listAssumptions(plan: Body, { evidence, usesUnsigned }: RestateObservat
   const { replication } = evidence.stated;
   return listOf(
     `These are all the log-servers of this cluster that may hold records: ${names}.`,
+    'Every acknowledged record is still on one of them. That may be untrue if several disks are older copies.',
     'No other control plane writes to the old store, and `restatectl provision` is not run.',
     ...unsignedAssumption({ isSigned: !usesUnsigned }),
     completed &&

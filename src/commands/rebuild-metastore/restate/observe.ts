@@ -53,6 +53,6 @@ async function withShiftedLogs(
 ): Promise<RestateObservation> {
   const { evidence, store, damaged } = observed;
   if (store.state !== 'serves' || observed.handover !== undefined) return observed;
-  const { shifted, problems } = await findShiftedLogs(cluster, evidence, rebuildSet(evidence).logs);
+  const { shifted, problems } = await findShiftedLogs(cluster, evidence, rebuildSet(evidence));
   return { ...observed, evidence: { ...evidence, shiftedLogs: shifted }, damaged: [...damaged, ...problems] };
 }

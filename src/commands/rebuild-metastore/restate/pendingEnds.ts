@@ -32,7 +32,11 @@ export function listPendingLogs(
   const isWithheld = withholdsPartitions(sets.find(({ source }) => source === 'store')?.table);
   const canWithhold = isWithheld || (store.state !== 'serves' && !keepsRunning);
   if (!isWaiting || !canWithhold || stated.lost !== undefined) return [];
-  return logs.filter(({ undecided }) => undecided !== undefined);
+  return logs.filter(hasOpenEnd);
+}
+
+function hasOpenEnd({ undecided, toCopy }: RebuiltLog | RestateLogPlan): boolean {
+  return undecided !== undefined || toCopy !== undefined;
 }
 
 type EndsOfPlan = Pick<RegistersPlan, 'calculatedEnds' | 'logs' | 'needs'>;
@@ -40,25 +44,43 @@ type EndsOfPlan = Pick<RegistersPlan, 'calculatedEnds' | 'logs' | 'needs'>;
 /** Whether the run either proves this log, or stops before any partition starts. */
 export function awaitsCheck({ calculatedEnds, needs }: EndsOfPlan, log: RestateLogPlan): boolean {
   const isAccepted = hasConsent(needs, 'accept-unproven', log.logId);
-  return calculatedEnds !== undefined && log.undecided !== undefined && !isAccepted;
+  return calculatedEnds !== undefined && hasOpenEnd(log) && !isAccepted;
 }
 
-/** Whether the plan cannot be proven without some unreachable node, whatever the records show. */
-export function dependsOnNodes({ logs, needs }: Pick<RegistersPlan, 'logs' | 'needs'>): boolean {
+export function hasRecordsToCopy({ logs }: Pick<RegistersPlan, 'logs'>): boolean {
+  return logs.some(({ toCopy }) => toCopy !== undefined);
+}
+
+/** A rebuild that continues a stopped one finds the nodes joined, so it copies the records before it writes. */
+export function copiesFirst(plan: Pick<RegistersPlan, 'calculatedEnds' | 'logs'>): boolean {
+  return plan.calculatedEnds === undefined && hasRecordsToCopy(plan);
+}
+
+/** Waiting nodes accept no copies, and Restate seals the logs as soon as they join, unless the partitions are withheld. */
+export function withoutLateCopy(log: RebuiltLog, pending: readonly RebuiltLog[]): RebuiltLog {
+  const { toCopy: _, ...rest } = log;
+  return pending.includes(log) || log.problems.every(({ isPending }) => !isPending) ? log : rest;
+}
+
+/** The nodes without whose records, or with whose disks, the plan cannot be proven, whatever the run finds. */
+export function listDoubtedNodes({ logs, needs }: Pick<RegistersPlan, 'logs' | 'needs'>): string[] {
   const others = ['cluster', ...logs.map(({ logId }) => logId)];
-  return [...listSubjects(needs, 'accept-unproven')].some((subject) => !others.includes(subject));
+  return [...listSubjects(needs, 'accept-unproven')].filter((subject) => !others.includes(subject));
 }
 
 /** Says what happens to the undecided ends of all logs, and what a consent to them means. */
 export function describeEnds(plan: EndsOfPlan): string[] {
   const undecided = plan.logs.filter((log) => log.undecided !== undefined);
   const accepted = undecided.filter((log) => !awaitsCheck(plan, log));
+  const copied = plan.logs.filter(({ toCopy }) => toCopy !== undefined);
   const name = (logs: readonly RestateLogPlan[]): string => logsText(logs.map(({ logId }) => logId));
   return listOf(
     plan.calculatedEnds !== undefined &&
       listOf(
-        `No register or backup states where all segments of ${name(undecided)} begin and end.`,
-        'Their records can be read only after the nodes have joined, so the result gives the final verdict.',
+        undecided.length > 0 &&
+          `No register or backup states where all segments of ${name(undecided)} begin and end.`,
+        copied.length > 0 && `The last records of ${name(copied)} are on too few nodes, and will be copied.`,
+        'Records can be read only after the nodes have joined, so the result gives the final verdict.',
         accepted.length < undecided.length &&
           'If the records do not decide, the recovery stops before any partition starts.',
       ).join(' '),

@@ -16,6 +16,7 @@ import type { RestateApplying } from '../../shared/planTarget.ts';
 import type { RegistersConsent } from './consent.ts';
 import { draftRegisters, planNewEtcd } from './draft.ts';
 import { observeForRebuild } from './observe.ts';
+import { copiesFirst } from './pendingEnds.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
 /**
@@ -160,6 +161,7 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
       now.frozenElections && !reviewed.frozenElections && 'frozen leader elections would be lifted',
       usesArchive(now) && !usesArchive(reviewed) && 'records would be copied from the record archive',
       now.calculatedEnds && !reviewed.calculatedEnds && 'the ends of segments would have to be checked',
+      copiesFirst(now) && !copiesFirst(reviewed) && 'the last records of a log would have to be copied',
       now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
     ),
     ...now.registers

@@ -5,7 +5,11 @@ import { hasConsent } from '../../../core/consent.ts';
 import { describeApplication, describeLoss } from '../../../core/restate/application/applicationText.ts';
 import { describeIgnored, describeRecovered } from '../../../core/restate/application/recoveredServices.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
-import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import {
+  liveNodes,
+  type PlannedRegister,
+  type RestateLogPlan,
+} from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { RISK_OF_WRONG_END } from '../../../core/restate/rebuild/undecidedEnds.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
@@ -19,7 +23,7 @@ import {
 } from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
-import { awaitsCheck, dependsOnNodes } from './pendingEnds.ts';
+import { awaitsCheck, listDoubtedNodes } from './pendingEnds.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
 
@@ -33,7 +37,7 @@ export function registersText(plan: RegistersPlan, isVerbose: boolean): string {
       `NOT KNOWN: ${what}. ${consequence}`,
       `  Possible sources: ${supply}.`,
     ]),
-    ...endingText(plan),
+    ...endingText(plan, { hasUnresolved: plan.verdict !== 'proven' }),
   ).join('\n');
 }
 
@@ -72,7 +76,7 @@ export function verdictText(plan: RegistersPlan): string {
   const { verdict, unknowns, logs } = plan;
   const isPending =
     verdict === 'unproven' &&
-    !dependsOnNodes(plan) &&
+    listDoubtedNodes(plan).length === 0 &&
     logs.every((log) => log.verdict === 'proven' || awaitsCheck(plan, log));
   const word = isPending ? PENDING : verdict.toUpperCase();
   return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
@@ -122,18 +126,16 @@ function summarizeRegisters(registers: RegistersPlan['registers']): string[] {
  */
 function plainTogether(plan: RegistersPlan): string[] {
   const { logs, needs } = plan;
-  const unproven = dependsOnNodes(plan) ? 'UNPROVEN' : PENDING;
-  const isPlain = (log: RestateLogPlan): boolean =>
-    log.loss.lost.length === 0 &&
-    (log.verdict === 'proven' ||
-      awaitsCheck(plan, log) ||
-      (dependsOnNodes(plan) && !hasConsent(needs, 'accept-unproven', log.logId)));
-  const plain = logs.filter(isPlain).map(({ logId, verdict, lastSegment, completed, loss }) => ({
-    logId,
+  const isPending = (log: RestateLogPlan): boolean =>
+    awaitsCheck(plan, log) && listDoubtedNodes(plan).length === 0;
+  const isPlain = ({ loss, verdict, logId }: RestateLogPlan): boolean =>
+    loss.lost.length === 0 && verdict !== 'contradiction' && !hasConsent(needs, 'accept-unproven', logId);
+  const plain = logs.filter(isPlain).map((log) => ({
+    logId: log.logId,
     text: listOf(
-      `${verdict === 'proven' ? 'PROVEN' : unproven}; the last segment is ${lastSegment}`,
-      completed > 0 && 'segments that are missing from every register were found on the log-servers',
-      loss.possiblyLost.length > 0 &&
+      `${isPending(log) ? PENDING : log.verdict.toUpperCase()}; the last segment is ${log.lastSegment}`,
+      log.completed > 0 && 'segments that are missing from every register were found on the log-servers',
+      log.loss.possiblyLost.length > 0 &&
         'records stored at the end are kept, although they may never have been acknowledged',
     ).join('; '),
   }));
@@ -224,17 +226,23 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
 
 /** The plan's verdict may have been pending, so the result states the final one. */
 function describeVerdict(plan: RegistersPlan): string[] {
-  const { verdict, logs, nodes } = plan;
+  const { verdict, logs, nodes, stated } = plan;
+  const doubted = listDoubtedNodes(plan);
   const silent = nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
+  const older = liveNodes(plan).flatMap(({ id, name }) => (doubted.some((one) => one === id) ? name : []));
   const idsWith = (isIt: (log: RestateLogPlan) => boolean): string[] =>
     logs.filter(isIt).map(({ logId }) => logId);
   const unproven = idsWith((log) => log.verdict !== 'proven');
   const guessed = idsWith(({ undecided }) => undecided !== undefined);
   return listOf(
     `Verdict on the logs: ${verdict.toUpperCase()}${unproven.length > 0 ? ` for ${logsText(unproven)}` : ''}.`,
-    dependsOnNodes(plan) &&
+    verdict !== 'proven' &&
+      silent.length > 0 &&
+      stated.lost === undefined &&
       `ATTENTION: The logs continue without the records on ${names(silent)}. If another disk was empty or an older copy, ` +
         'acknowledged work is missing, and may exist only there.',
+    older.length > 0 &&
+      `ATTENTION: The logs continue on the older disks of ${names(older)}. Work that only their current disks had is missing.`,
     guessed.length > 0 &&
       `ATTENTION: Ends of segments were guessed in ${logsText(guessed)}. ${RISK_OF_WRONG_END}`,
   );

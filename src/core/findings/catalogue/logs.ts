@@ -196,12 +196,13 @@ export const LOG_FINDINGS = {
     engines: ['restate'],
     meaning:
       'Restate: the records of a log state other LSNs than its chain gives them, ' +
-      'because a recovery has ended a segment at the wrong record.',
-    summary: 'A recovery has shifted the LSNs of a log, so calls may have run twice or may never finish.',
+      'because a recovery, or a start on older disks, has ended a segment at the wrong record.',
+    summary: 'A segment ends at the wrong record, so calls may be lost, have run twice or never finish.',
     doNot: 'Do not add a node or reset a partition, because the replica would replay the shifted records.',
     many: ({ logs, first }) => `The LSNs of ${logs} are shifted. ${first}`,
     remedy:
-      'Kill the calls that hang, oldest first, and reconcile their data. Then take partition snapshots and trim the logs. ' +
+      'If the finding names a node that has later records, follow its steps. ' +
+      'Otherwise kill the calls that hang, oldest first, and reconcile their data. Then take partition snapshots and trim the logs. ' +
       'If the nodes keep crashing, restore a moment from before the metadata was lost.',
     weighs: 'loss',
   },

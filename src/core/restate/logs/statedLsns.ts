@@ -1,20 +1,33 @@
+import { listed } from '../../text.ts';
 import { logletName } from './loglets.ts';
 import type { RecordEvidence } from './records.ts';
 
 /** A log whose chain gives a call's record another LSN than the scheduler stated when it ran the call. */
-export interface ShiftedLog {
-  readonly logId: number;
-  /** The first loglet in which that was found. */
-  readonly logletId: bigint;
+interface MovedRecord {
   readonly stated: bigint;
   readonly actual: bigint;
 }
 
-export function describeShift({ logId, logletId, stated, actual }: ShiftedLog): string {
-  return (
-    `The chain of log ${logId} contradicts its records: a call in loglet ${logletName(logletId)} was committed ` +
-    `at LSN ${stated}, and is now at ${actual}.`
-  );
+/** A log whose chain ends a loglet before records that its partition had applied. */
+interface EarlyEnd {
+  /** The names of the nodes that still have those records. */
+  readonly holders: readonly string[];
+}
+
+export type Shift = (MovedRecord | EarlyEnd) & {
+  /** The first loglet in which that was found. */
+  readonly logletId: bigint;
+};
+
+export type ShiftedLog = Shift & { readonly logId: number };
+
+export function describeShift(shift: ShiftedLog): string {
+  const loglet = logletName(shift.logletId);
+  const fault =
+    'holders' in shift
+      ? `it ends loglet ${loglet} before acknowledged records that are still on ${listed(shift.holders)}`
+      : `a call in loglet ${loglet} was committed at LSN ${shift.stated}, and is now at ${shift.actual}`;
+  return `The chain of log ${shift.logId} contradicts its records: ${fault}.`;
 }
 
 interface StatedLsn {
@@ -40,4 +53,14 @@ export function listStatedLsns(records: readonly RecordEvidence[]): StatedLsn[] 
     }
   }
   return pairs;
+}
+
+/**
+ * Whether a partition has applied a record of this loglet at the offset `from` or later. It applies only acknowledged
+ * records, and its scheduler runs a call only after it has applied the call's record.
+ */
+export function showsAppliedFrom(records: readonly RecordEvidence[], base: bigint, from: bigint): boolean {
+  return listStatedLsns(records).some(
+    ({ stated, offset }) => offset >= from && stated === base + offset - 1n,
+  );
 }

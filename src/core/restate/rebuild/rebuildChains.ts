@@ -11,10 +11,11 @@ import {
   type Problem,
   type Segment,
 } from '../values.ts';
+import { doubtOlderDisks, withRecordsToCopy } from './lastRecords.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import { type LogletAnswer, type LogletShape, type RebuiltLog, withProblem } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
-import { doubtLastCopies, doubtWitnesses } from './witnesses.ts';
+import { doubtUnreachable } from './witnesses.ts';
 
 interface RebuiltChains {
   readonly logs: readonly RebuiltLog[];
@@ -95,16 +96,29 @@ function rebuildLogs(
       });
       return log === undefined ? [] : [log];
     });
-  const store = evidence.sets.find(({ source }) => source === 'store');
-  const isInStore =
-    copy !== undefined && copy.set === store && logs.every(({ completed }) => completed === 0);
-  const doubt = doubtWitnesses(evidence, { nodes, shape, answering, isInStore });
-  const isAtRest = !evidence.sets.some((set) => set.source !== 'backup' && hasLogs(set));
-  return logs.map((log) => {
-    const loglets = isAtRest ? answers.get(log.logId) : undefined;
-    const short = loglets && doubtLastCopies(loglets, { nodes, shape, answering });
-    return withProblem(withProblem(log, short), doubt);
-  });
+  // The operator answers for nodes that are given up, and `giveUp.ts` ends the logs that need them.
+  if (evidence.stated.lost !== undefined) return logs;
+  const isWhole = copy !== undefined && logs.every(({ completed }) => completed === 0);
+  // Nodes that are still starting will join a store that has its chains, whatever the rebuild does.
+  const isInStore = isWhole && copy.set === evidence.sets.find(({ source }) => source === 'store');
+  const resting = new Set(isInStore ? [] : listResting(evidence, answering));
+  const witnesses = { nodes, answering, resting };
+  const areChainsInUse = isWhole && copy.set.source !== 'backup' && resting.size === 0;
+  const marked = logs.map((log) =>
+    withRecordsToCopy(log, answers.get(log.logId) ?? new Map(), evidence, witnesses),
+  );
+  const doubts = [
+    doubtUnreachable(evidence, witnesses, { shape, areChainsInUse }),
+    doubtOlderDisks(marked, answers, evidence, witnesses),
+  ];
+  return marked.map((log) => doubts.reduce(withProblem, log));
+}
+
+/** These nodes wait for a metadata store, or have joined only the placeholders of a rebuild. */
+function listResting({ sets, observed }: SetEvidence, answering: ReadonlySet<number>): number[] {
+  const hasRunningLogs = sets.some((set) => set.source !== 'backup' && hasLogs(set));
+  const joined = new Set(observed.map(({ ident }) => ident?.node?.id));
+  return [...answering].filter((id) => !hasRunningLogs || !joined.has(id));
 }
 
 /** Groups the log-servers' answers by log, then by loglet. */

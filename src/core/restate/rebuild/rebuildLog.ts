@@ -62,10 +62,12 @@ class Walk {
     });
     const { shift } = this.#evidence;
     if (shift !== undefined)
-      this.#report(
-        'unproven',
-        `${describeShift(shift)} A rebuild cannot correct that; see \`vlog-dr assess\`.`,
-      );
+      this.#problems.push({
+        weighs: 'unproven',
+        logId: shift.logId,
+        message: `${describeShift(shift)} A rebuild cannot correct that; see \`vlog-dr assess\`.`,
+        consentFor: [],
+      });
     return segments.length > 0 || this.#lastExisting() >= 0;
   }
 

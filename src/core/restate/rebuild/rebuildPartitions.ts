@@ -133,7 +133,7 @@ function newestIn(source: 'store' | 'backup', key: string, sets: SetEvidence['se
 const FROM: Readonly<Record<Exclude<RebuiltEpoch['from'], 'kept'>, string>> = {
   live: 'the running nodes',
   raised: 'the partition stores, with a higher epoch',
-  backup: 'a backup, with a higher epoch',
+  backup: 'an earlier copy, with a higher epoch',
   held: 'the nodes’ directories, with a high epoch',
   guessed: 'a guess, with a high epoch',
 };

@@ -65,6 +65,8 @@ export const restateLogSchema = z.strictObject({
   fillers: z.strictObject({ logletId: z.string(), count: positionSchema }).exactOptional(),
   /** The loglets whose start or end is a guess, because the evidence does not decide it. */
   undecided: z.array(z.string()).min(1).exactOptional(),
+  /** The last records, as offsets, if too few nodes have them. They are copied while no partition runs. */
+  toCopy: z.strictObject({ logletId: z.string(), ...spanSchema.shape }).exactOptional(),
   problems: z.array(z.string()),
   wouldSettle: z.array(z.array(serverIdSchema)),
   orphans: z.array(z.never()),

@@ -110,6 +110,8 @@ export interface RebuiltLog {
    * partition.
    */
   readonly fillers?: { readonly logletId: bigint; readonly count: bigint };
+  /** The last records, if too few nodes have them; see `lastRecords.ts`. */
+  readonly toCopy?: LogletSpan;
   /** `problem` is also among the log's problems. */
   readonly undecided?: UndecidedEnds & { readonly problem: Problem };
   /** How many segments the register did not have. */

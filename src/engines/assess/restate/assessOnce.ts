@@ -101,7 +101,7 @@ export async function assessOnce(
   // Only a recovery gives the chains such a high version.
   const wasRecovered = (store.registers.get(CHAINS)?.version ?? 0) >= FIRST_GUESS;
   const lsns =
-    given.comparesLsns || wasRecovered ? await findShiftedLogs(cluster, evidence, rebuilt.logs) : undefined;
+    given.comparesLsns || wasRecovered ? await findShiftedLogs(cluster, evidence, rebuilt) : undefined;
   const checked = runRestateChecks({
     ...state,
     ...point,

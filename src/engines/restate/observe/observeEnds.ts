@@ -14,6 +14,8 @@ import { MergingReader, type OffsetRange } from './mergingReader.ts';
 const WINDOWS = [64n, 256n, 2_048n, 16_384n];
 /** Only the scheduler's decisions are worth a longer search, and a log without any is not searched further. */
 const LONGEST_BATCH = 2_048n;
+/** So many of the records that too few nodes have are searched for a sign that they were acknowledged. */
+const LAST_RECORDS = 256n;
 /** Only the evidence in the records is kept, so this bounds the memory that their bodies take. */
 const RECORDS_AT_A_TIME = 256n;
 const LOGLETS_AT_A_TIME = 16;
@@ -62,9 +64,10 @@ export function listReadable({ observed, stored }: SetEvidence): string[] {
 }
 
 function listWanted(evidence: SetEvidence, window: bigint): bigint[] {
-  return rebuildSet(evidence).logs.flatMap(({ undecided }) => {
+  return rebuildSet(evidence).logs.flatMap(({ undecided, toCopy }) => {
     const isHopeless = undecided?.cause === 'no decisions' && window > LONGEST_BATCH;
-    return undecided === undefined || isHopeless ? [] : undecided.toSearch;
+    const last = toCopy === undefined || window > LAST_RECORDS ? [] : [toCopy.logletId];
+    return [...new Set([...(undecided === undefined || isHopeless ? [] : undecided.toSearch), ...last])];
   });
 }
 

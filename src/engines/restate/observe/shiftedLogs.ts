@@ -1,8 +1,15 @@
 import { smallest } from '../../../core/compare.ts';
-import { listStatedLsns, type ShiftedLog } from '../../../core/restate/logs/statedLsns.ts';
-import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuild/rebuiltLog.ts';
-import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
-import { isReplicated, type Loglet } from '../../../core/restate/values.ts';
+import {
+  listStatedLsns,
+  type Shift,
+  type ShiftedLog,
+  showsAppliedFrom,
+} from '../../../core/restate/logs/statedLsns.ts';
+import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import type { RebuiltSegment } from '../../../core/restate/rebuild/rebuiltLog.ts';
+import { nodeIdAt, type SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
+import { isWriteQuorum } from '../../../core/restate/rebuild/witnesses.ts';
+import { type ClusterNode, isReplicated, type Loglet } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { MergingReader } from './mergingReader.ts';
@@ -22,16 +29,14 @@ export interface ComparedLsns {
 export async function findShiftedLogs(
   cluster: RestateCluster,
   evidence: SetEvidence,
-  logs: readonly RebuiltLog[],
+  { logs, nodes }: RebuiltSet,
 ): Promise<ComparedLsns> {
   const reader = new MergingReader(cluster.records);
   const addresses = listReadable(evidence);
   const read: Read = ({ logletId }, from, to) => readEvidence(reader, addresses, { logletId, from, to });
   const found = await TaskPool.each(logs, LOGS_AT_A_TIME, async ({ logId, segments }) => {
-    const shift = await findFirstShift(
-      read,
-      segments.filter(({ from }) => from === 'register'),
-    );
+    const chain = segments.filter(({ from }) => from === 'register');
+    const shift = (await findFirstShift(read, chain)) ?? (await findEarlyEnd(read, chain, evidence, nodes));
     return shift === undefined ? [] : [{ logId, ...shift }];
   });
   const problems = [...reader.failures.values()].map(
@@ -42,7 +47,32 @@ export async function findShiftedLogs(
 
 type Read = (loglet: Loglet, from: bigint, to: bigint) => ReturnType<typeof readEvidence>;
 
-type Shift = Omit<ShiftedLog, 'logId'>;
+/**
+ * Finds a loglet that was sealed on older disks, while the nodes with its later records were away. Records on a write
+ * quorum are not examined, because only a restore or an accepted loss ends a log before those.
+ */
+export async function findEarlyEnd(
+  read: Read,
+  chain: readonly RebuiltSegment[],
+  evidence: SetEvidence,
+  nodes: readonly ClusterNode[],
+): Promise<Shift | undefined> {
+  for (const { segment, end } of chain) {
+    if (!isReplicated(segment) || end === undefined) continue;
+    const { logletId, base } = segment;
+    const from = end - base + 1n;
+    const ids = [...evidence.stored]
+      .filter(([, copies]) => copies.some((copy) => copy.logletId === logletId && copy.localTail > from))
+      .flatMap(([address]) => nodeIdAt(evidence, nodes, address) ?? []);
+    const holders = nodes.filter(({ id, storageState }) => ids.includes(id) && storageState !== 'disabled');
+    if (holders.length === 0 || isWriteQuorum(segment, nodes, ids)) continue;
+    const records = await read(segment, from, from + SAMPLE - 1n);
+    // A rebuild that gives up nodes ends a log at its first hole, and has stated the loss of the later records.
+    if (records[0]?.offset === from && showsAppliedFrom(records, base, from))
+      return { logletId, holders: holders.map(({ name }) => name) };
+  }
+  return undefined;
+}
 
 /**
  * A call that was submitted before vqueues were enabled is scheduled with a number that is not its LSN. One misplaced
@@ -70,7 +100,7 @@ async function* listMisplaced(
   read: Read,
   chain: readonly RebuiltSegment[],
   { segment, end, observed }: RebuiltSegment,
-): AsyncGenerator<Shift & { readonly call: string }> {
+): AsyncGenerator<Extract<Shift, { stated: bigint }> & { readonly call: string }> {
   if (!isReplicated(segment) || observed === undefined) return;
   const length = end === undefined ? observed.highestLocal - 1n : end - segment.base;
   const records = await read(segment, observed.trimPoint + 1n, smallest(length, observed.trimPoint + SAMPLE));

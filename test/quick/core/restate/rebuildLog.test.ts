@@ -98,8 +98,8 @@ describe('the end of a log', () => {
     const log = rebuiltFrom([FIRST], [told], answering);
     expect(log.last).toBe(last);
     // Two nodes decide the end, provided that their disks are current.
-    const unreachable = last === 'undecided' ? undefined : ['N3'];
-    expect(log.problems.map((problem) => problem.unreachable)).toEqual([unreachable]);
+    const doubted = last === 'undecided' ? undefined : ['N3'];
+    expect(log.problems.map((problem) => problem.consentFor)).toEqual([doubted]);
   });
 
   test('has an unbounded range at risk while a write quorum is unreachable, and lists the nodes to bring back', () => {

@@ -65,7 +65,7 @@ describe('the leadership register of a partition', () => {
 
   test('gets the replica set from a backup, and a high epoch', () => {
     expect(leadership({ sets: [found('backup', 'backup B')] })).toMatchObject({
-      from: 'a backup, with a higher epoch',
+      from: 'an earlier copy, with a higher epoch',
       content: { epoch: { replicaSet: [1, 2], epoch: 1_000_000n } },
     });
   });

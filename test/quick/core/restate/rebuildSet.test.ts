@@ -252,7 +252,7 @@ describe('a rebuild from the log-servers alone', () => {
       stated,
       ...writtenByOneLeader(10, 5, 3),
     });
-    expect(set.logs[0]?.problems).toMatchObject([{ unreachable: ['N2'] }]);
+    expect(set.logs[0]?.problems).toMatchObject([{ consentFor: ['N2'] }]);
     expect(set.logs[0]?.segments.map(({ segment: { base } }) => base)).toEqual([1n, 11n, 16n]);
   });
 

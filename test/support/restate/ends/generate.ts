@@ -10,7 +10,7 @@ import type { CallLoad } from '../../../../src/lab/sandbox/restate/load.ts';
 import { realClock } from '../../realClock.ts';
 import { eventually, isDone, RestateSandbox } from '../../restate.ts';
 import { SeededRandom } from '../../seededRandom.ts';
-import { ETCD_SNAPSHOT, saveDisks, saveHistory } from './disks.ts';
+import { ETCD_SNAPSHOT, saveDisks, saveHistory, saveOlderDisks } from './disks.ts';
 import { awaitReplicas, EVENTS, type Stage } from './events.ts';
 import { describeTruth } from './oracle.ts';
 import type { Scenario } from './scenario.ts';
@@ -40,7 +40,7 @@ export async function generateHistory(scenario: Scenario, disks: string): Promis
     expect(hasVqueues, 'vqueues').toBe(!isOptional || scenario.enablesVqueues);
     const nodeIds = Object.fromEntries(await sandbox.idsByName());
     await prepare(sandbox, scenario, disks);
-    const trimmed = await play(sandbox, scenario);
+    const trimmed = await play(sandbox, scenario, disks);
     await saveDisks(sandbox, scenario, disks);
     const truth = describeTruth(await readLastChains(sandbox), trimmed);
     const [origin, { ledger }] = [sandbox.cli.dir, sandbox.bank];
@@ -67,7 +67,11 @@ async function prepare(sandbox: RestateSandbox, scenario: Scenario, disks: strin
 }
 
 /** Returns the last trimmed LSN of each log. All nodes are dead afterwards. */
-async function play(sandbox: RestateSandbox, { seed, events, loss }: Scenario): Promise<Stage['trimmed']> {
+async function play(
+  sandbox: RestateSandbox,
+  { seed, events, loss, recoveries }: Scenario,
+  disks: string,
+): Promise<Stage['trimmed']> {
   let load: CallLoad;
   const stage: Stage = {
     sandbox,
@@ -87,6 +91,11 @@ async function play(sandbox: RestateSandbox, { seed, events, loss }: Scenario): 
   await stage.progress();
   for (const event of events) {
     await EVENTS[event](stage);
+    await awaitReplicas(sandbox);
+    await stage.progress();
+  }
+  for (const { older } of recoveries.filter((one) => one.older !== undefined)) {
+    await saveOlderDisks(sandbox, older, disks);
     await awaitReplicas(sandbox);
     await stage.progress();
   }

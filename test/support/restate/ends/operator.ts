@@ -15,6 +15,7 @@ export interface Report {
     readonly verdict: string;
     readonly problems: string[];
     readonly undecided?: string[];
+    readonly toCopy?: { readonly logletId: string; readonly to: string };
   }[];
 }
 

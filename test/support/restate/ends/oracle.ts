@@ -1,5 +1,6 @@
 import { logletName } from '../../../../src/core/restate/logs/loglets.ts';
 import { type Chains, isReplicated, type Segment } from '../../../../src/core/restate/values.ts';
+import type { Report } from './operator.ts';
 
 /** A log at the moment of the loss. A seal marker has no `loglet`. */
 export interface TrueLog {
@@ -44,5 +45,17 @@ export function findMisplaced(truth: readonly TrueLog[], rebuilt: Chains): strin
       if (newBase !== base) return [`${loglet} starts at ${newBase}, not ${base}`];
       return end === undefined || newEnd === end ? [] : [`${loglet} ends at ${newEnd}, not ${end}`];
     });
+  });
+}
+
+/** Lists the loglets that Restate has ended before the records that a recovery has copied. */
+export function findCutShort(logs: Report['logs'], rebuilt: Chains): string[] {
+  return logs.flatMap(({ logId, toCopy }) => {
+    const now = (rebuilt.logs.get(Number(logId)) ?? []).map(describeSegment);
+    const found = now.findIndex(({ loglet }) => loglet === toCopy?.logletId);
+    if (toCopy === undefined || (found >= 0 && found === now.length - 1)) return [];
+    return found >= 0 && now[found + 1].base - now[found].base === Number(toCopy.to) - 1
+      ? []
+      : toCopy.logletId;
   });
 }

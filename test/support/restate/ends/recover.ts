@@ -7,10 +7,11 @@ import type { CliResult } from '../../cli.ts';
 import { eventually, type RestateSandbox } from '../../restate.ts';
 import { type History, readHistory, restoreDisks } from './disks.ts';
 import { buildCommand, isAboutLog, Operator, parseReport, REBUILD, type Report } from './operator.ts';
-import { findMisplaced } from './oracle.ts';
+import { findCutShort, findMisplaced } from './oracle.ts';
 import type { Recovery } from './scenario.ts';
 
 const UNDECIDED = 4;
+const OLDER_DISKS = 'is an older copy';
 
 /** The columns of the line that is printed for each recovery. */
 type Row = Record<string, unknown>;
@@ -20,7 +21,7 @@ export async function recoverAndJudge(disks: string, recovery: Recovery): Promis
   const history = readHistory(disks);
   const { scenario, restateVersion, hasVqueues, env, truth } = history;
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  const sandbox = await restoreDisks(disks, recovery.usesBackup);
+  const sandbox = await restoreDisks(disks, recovery);
   onTestFinished(() => sandbox.down());
   const row: Row = {
     seed: scenario.seed,
@@ -67,12 +68,13 @@ async function recover(
       Object.assign(row, { stopped: 'in the plan', why: listReasons(plan) });
       return await operator.apply(command, plan.needs);
     }
-    const result = await operator.apply(command, plan.needs);
+    const given = plan.needs;
+    const result = await operator.apply(command, given);
     if (result.code !== UNDECIDED) return result;
     row.stopped = 'in the apply';
     plan = await operator.plan(REBUILD);
     row.why = listReasons(plan);
-    expect(plan.needs.filter(isAboutLog), result.stdout + result.stderr).not.toEqual([]);
+    expect(plan.needs, result.stdout + result.stderr).not.toEqual(given);
     expect(row.why, 'the reasons for the stop').not.toEqual([]);
     expect(await sandbox.cluster.replicas(), 'partitions that run after the stop').toEqual([]);
     return await operator.apply(REBUILD, plan.needs);
@@ -81,21 +83,27 @@ async function recover(
   }
 }
 
-/** Returns the first reason of each log with an undecided end. */
+/** Returns the first reason of each log with an undecided end, and any sign of older disks. */
 function listReasons({ logs }: Report): string[] {
-  return logs.flatMap(({ problems, undecided }) => (undecided ? problems.slice(0, 1) : []));
+  const reasons = logs.flatMap(({ problems, undecided }) =>
+    problems.filter((problem, index) => (undecided && index === 0) || problem.includes(OLDER_DISKS)),
+  );
+  return [...new Set(reasons)];
 }
 
 /** After a consent, wrong LSNs and their consequences are only recorded, because the operator has accepted them. */
 async function judge(
   sandbox: RestateSandbox,
   { truth }: History,
-  { down }: Recovery,
+  { down, older }: Recovery,
   result: CliResult,
   row: Row,
 ) {
-  const isGuessed = row.stopped !== undefined;
   const { verdict, logs } = parseReport(result);
+  row.sawOlderDisks = logs.some(({ problems }) => problems.some((one) => one.includes(OLDER_DISKS)));
+  if (older === undefined) expect(row.sawOlderDisks, 'current disks that were called older').toBe(false);
+  const isGuessed = row.stopped !== undefined || row.sawOlderDisks;
+  row.copied = logs.filter(({ toCopy }) => toCopy !== undefined).length;
   Object.assign(row, { exit: result.code, verdict, logs: logs.map((log) => log.verdict) });
   const chains = isGuessed ? await ignorePortError(() => sandbox.chains()) : await sandbox.chains();
   const misplaced = chains && findMisplaced(truth, chains);
@@ -105,11 +113,14 @@ async function judge(
     const decided = truth.filter(({ logId }) =>
       logs.some((log) => log.logId === `${logId}` && log.undecided === undefined),
     );
-    if (chains) expect(findMisplaced(decided, chains), 'wrong LSNs in decided logs').toEqual([]);
+    // Older disks may have lost the records that were before an end.
+    if (chains && older === undefined)
+      expect(findMisplaced(decided, chains), 'wrong LSNs in decided logs').toEqual([]);
     row.faults = await findFaults(sandbox, down).catch((error) => [messageOf(error)]);
     return;
   }
   expect(misplaced, 'wrong LSNs without a consent').toEqual([]);
+  expect(findCutShort(logs, chains), 'copied records that were left out').toEqual([]);
   expect([0, 3], result.stdout + result.stderr).toContain(result.code);
   // While a node is down, only the operator knows that the other disks are current.
   expect(new Set(row.logs as string[]), 'the verdicts of the logs whose ends were decided').toEqual(

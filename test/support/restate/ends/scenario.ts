@@ -8,6 +8,8 @@ export interface Recovery {
   readonly usesBackup: boolean;
   /** This node stays down until the recovery has finished. */
   readonly down?: string;
+  /** These nodes start on copies of their disks from shortly before the loss. */
+  readonly older?: readonly string[];
 }
 
 /** The choices of a seed. Timing also shapes a history, so only its saved disks repeat it exactly. */
@@ -34,11 +36,14 @@ export function drawScenario(seed: number): Scenario {
   const events = shuffle(random, Object.keys(EVENTS) as EventName[]).slice(0, EVENT_COUNT);
   const [loss] = shuffle(random, ['under load', 'under load', 'just after the load', 'when idle'] as const);
   const rebuild = { command: 'rebuild-metastore', usesBackup: hasBackup } as const;
+  const [down, ...others] = shuffle(random, ['n1', 'n2', 'n3']);
   const recoveries: Recovery[] = [
     { ...rebuild, name: 'all-nodes' },
     ...(isEtcd ? [{ ...rebuild, name: 'etcd-snapshot', command: 'force-new-cluster' } as const] : []),
     ...(hasBackup ? [{ ...rebuild, name: 'no-backup', usesBackup: false }] : []),
-    ...shuffle(random, ['n1', 'n2', 'n3']).map((down) => ({ ...rebuild, name: `${down}-down`, down })),
+    { ...rebuild, name: `${down}-down`, down },
+    { ...rebuild, name: 'older-disks', older: others },
+    { ...rebuild, name: `${others[0]}-down`, down: others[0] },
   ].slice(0, RECOVERY_COUNT);
   return { seed, store, enablesVqueues, hasBackup, events, loss, recoveries };
 }
