@@ -128,7 +128,7 @@ function findAcknowledged(
     .at(-1);
 }
 
-/** A log-server accepts a record after a gap only if it was told that the missing ones are committed. */
+/** A log-server accepts a record after a gap only if it knows that the missing ones are committed. */
 function hasGap(given: readonly LogletAnswer[], { from, to }: LogletSpan): boolean {
   if (given.some(({ records }) => records === undefined)) return false;
   const held = given.flatMap(({ records = [] }) => records);

@@ -73,7 +73,7 @@ describe('older disks make every log unproven, if', () => {
       ],
     ]);
 
-  test('a node was told that later records are committed', () => {
+  test('a node knows that later records are committed', () => {
     expect(judge({ stored: storedOn('open 90/88', 'open 300/298', 'open 90/88') })).toEqual(BOTH);
     expect(judge({ stored: storedOn('open 298/88', 'open 300/298', 'open 90/88') })).toEqual([[], []]);
   });
