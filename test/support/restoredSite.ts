@@ -193,6 +193,13 @@ export class RestoredSite {
     ).plan;
   }
 
+  /** Expects the question that a configuration with a replaced id gets, and answers it with the only replacement. */
+  async restoreReplacement() {
+    const { histories } = await this.plan().catch((error) => error);
+    expect(histories.map((one) => one.clusterId === this.configured)).toEqual([true, false]);
+    return await this.restore('latest', { from: histories[1].clusterId });
+  }
+
   async apply(plan, wrap?) {
     const { cluster } = this.open(wrap);
     const adoptClusterId = async (id: ClusterId) => {

@@ -32,6 +32,8 @@ export interface HistoryObservation {
   readonly clusters: ReadonlyMap<ClusterId, ObservedCluster>;
   /** Present if the configured cluster shares its name with another one, and was neither restored nor declared a new start. */
   readonly unlinked?: { readonly clusterId: ClusterId; readonly firstBackupAt: number | undefined };
+  /** The replacements of the configured cluster that the operator has declared production. */
+  readonly declared?: readonly ClusterId[];
 }
 
 /** Lists the clusters whose history may be meant. With more than one, the operator must choose. */
@@ -43,6 +45,26 @@ export function chooseHistory(observed: HistoryObservation): ClusterId[] {
     ? listLostWithSameName(observed, observed.clusters.get(configured)?.lastAt ?? 0)
     : [];
   return [...new Set([...recorded, ...undecided, ...lost])];
+}
+
+/**
+ * Adds the configured cluster to the choice, although it was replaced. A restore writes its new id into the configuration
+ * that it was given, so this one is either out of date, or belongs to a production that was down during a rehearsal.
+ */
+export function withConfigured(observed: HistoryObservation, offered: readonly ClusterId[]): ClusterId[] {
+  const { lineage, clusters, destination, declared = [] } = observed;
+  const configured = findConfigured(observed);
+  const own = configured && clusters.get(configured);
+  if (!own?.hasCuts || offered.includes(own.clusterId)) return [...offered];
+  const hasOtherEntries = (id: ClusterId): boolean => {
+    const { source, point } = lineage.findRestore(id) ?? {};
+    return clusters.get(id)?.hasCuts === true || source !== own.clusterId || (point?.at ?? 0) < own.lastAt;
+  };
+  const isSettled = (id: ClusterId): boolean => id === destination.clusterId || declared.includes(id);
+  const isInDoubt = lineage
+    .listAllReplacements(own.clusterId)
+    .some((id) => offered.includes(id) && !isSettled(id) && hasOtherEntries(id));
+  return isInDoubt ? [own.clusterId, ...offered] : [...offered];
 }
 
 function chooseByRecords(observed: HistoryObservation): ClusterId[] {

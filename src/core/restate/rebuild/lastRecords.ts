@@ -98,7 +98,7 @@ export function doubtOlderDisks(
     message:
       `Acknowledged records are missing on ${listed(older.map((id) => nameWithId(nodes, id)))}, ` +
       'so at least one disk was replaced, or is an older copy. Put the current disks back if you have them. ' +
-      'Otherwise any log may LOSE the work that only those disks had.',
+      'Otherwise any log may LOSE the work that only those disks had, and a partition stops at a record that no node has.',
     consentFor: older.map(toServerId),
   };
 }

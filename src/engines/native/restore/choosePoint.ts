@@ -118,7 +118,7 @@ export async function previewLatest(
   destination: Destination,
 ): Promise<Preview | undefined> {
   const histories = await observeHistories(points.repository, destination);
-  const offered = chooseHistory(histories);
+  const offered = await listOffered(histories);
   const all = await TaskPool.each(offered, 1, (id) => searchHistory(histories, id, LATEST));
   const [found] = all.filter(hasCut).sort((a, b) => b.cut.at - a.cut.at);
   if (found === undefined) return undefined;
@@ -133,7 +133,7 @@ export async function previewLatest(
 async function chooseCut(histories: Histories, selector: Selector): Promise<Found> {
   const { clusterId, from, isLost } = histories.destination;
   const { points } = histories.reader;
-  const offered = await listOffered(histories);
+  const offered = await listOffered(histories, selector.kind === 'point');
   // Even a time before the histories diverged needs a choice, because the restore records which one it continues.
   if (selector.kind !== 'point' && offered.length > 1)
     throw await ambiguous(histories, selector.text, offered);

@@ -12,7 +12,7 @@ import { restoreStateSchema } from '../../../core/native/restoreState.ts';
 import { judgeRestore, refuseIfRestoring } from '../../../core/native/restoreStatus.ts';
 import { readRestoreState, updateRestoreState } from '../../../log/restoreState.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
-import { recordNewStart } from '../../../repository/native/lineage/newStart.ts';
+import { recordDeclaration } from '../../../repository/native/lineage/declarations.ts';
 import {
   listRecords,
   type Origin,
@@ -247,6 +247,6 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
     const all = [...own.replaces, ...(await after.listProgress(replaced))];
     await rewrite(after, own, [...new Map(all.map((one) => [one.clusterId, one])).values()]);
   }
-  if (own === undefined) await recordNewStart({ repository, clusterId });
+  await recordDeclaration({ repository, clusterId });
   return { copies: copies.map((restore) => restore.clusterId), replaced };
 }

@@ -483,7 +483,7 @@ describe('if the record of the last restore cannot be read', () => {
     expect(await findDamagedDocuments(archive)).toEqual([]);
     site.lose();
     site.configured = original;
-    expect(await site.restore()).toBe('an');
+    expect(await site.restoreReplacement()).toBe('an');
   });
 });
 

@@ -79,6 +79,22 @@ test("asks which history is meant if a rehearsal has left its id in production's
   expect(await site.restore()).toBe('abc');
 });
 
+test.each([
+  ['has backed up entries of its own', 'latest', 't'],
+  ['has restored an earlier moment', 'earlier', undefined],
+])('asks if production was down during a rehearsal without --as-copy that %s', async (_, to, entry) => {
+  const { site, time } = await production();
+  const rehearsal = await site.beside();
+  await rehearsal.restore(to === 'latest' ? to : time);
+  if (entry !== undefined) await rehearsal.archive(entry);
+  site.lose();
+  await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+  expect(await site.restore('latest', { from: site.configured })).toBe('ab');
+  await site.archive('c');
+  site.lose();
+  expect(await site.restore()).toBe('abc');
+});
+
 test('an idle old cluster that is stopped after a move does not come back', async () => {
   const { site: old, time } = await production();
   const moved = await old.beside();
@@ -88,7 +104,7 @@ test('an idle old cluster that is stopped after a move does not come back', asyn
   await moved.archive('n');
   expect(await moved.codes()).not.toContain('RESTORED_ELSEWHERE');
   old.lose();
-  expect(await old.restore()).toBe('an');
+  expect(await old.restoreReplacement()).toBe('an');
 });
 
 /** Both clusters have new entries. */
@@ -116,7 +132,6 @@ test('describes competing histories, and restores the chosen one without asking 
   expect(await old.restore('latest', { from: original })).toBe('abo');
   await old.archive('p');
   old.lose();
-  old.configured = original;
   expect(await old.restore()).toBe('abop');
 });
 
@@ -184,7 +199,7 @@ test('a restore with read-only access is recorded by the first backup', async ()
   await site.archive('n');
   site.lose();
   site.configured = original;
-  expect(await site.restore()).toBe('an');
+  expect(await site.restoreReplacement()).toBe('an');
 });
 
 test('a copy stays a copy if the record of its end is damaged', async () => {
@@ -440,7 +455,7 @@ describe('origins that 0.6.0 recorded', () => {
       await site.archive();
       await moved.archive('n');
       site.lose();
-      expect(await site.restore()).toBe('an');
+      expect(await site.restoreReplacement()).toBe('an');
     },
   );
 

@@ -273,6 +273,7 @@ test.each([false, true])(
     await site.restore(time);
     await site.archive('n');
     site.lose();
+    const replacement = site.configured;
     site.configured = CLUSTER_ID;
     if (hasNewLog) {
       for (const server of site.world.servers.keys()) await admit(site.open().cluster, server);
@@ -281,9 +282,9 @@ test.each([false, true])(
     const { findings, next } = await assess(site.open().cluster);
     expect(findings[0].code).toBe('CLUSTER_LOST');
     expect(JSON.stringify([findings.map(({ message }) => message), next])).not.toContain('restore-in-place');
-    expect((await site.plan()).decision).toBe(hasNewLog ? 'refuse' : 'apply');
+    expect((await site.plan('latest', { from: replacement })).decision).toBe(hasNewLog ? 'refuse' : 'apply');
     site.lose();
-    expect(await site.restore()).toBe('an');
+    expect(await site.restoreReplacement()).toBe('an');
   },
 );
 

@@ -108,6 +108,8 @@ export interface Estate {
   marks: Mark[];
   /** Another cluster has a claim to be production, so a restore may ask the operator. */
   isContested: boolean;
+  /** The current restore has the configuration of a former production, so it may ask too. */
+  isConfigOutdated?: boolean;
 }
 
 export interface Mark {

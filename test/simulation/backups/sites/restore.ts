@@ -45,6 +45,7 @@ export async function restore(
 ): Promise<Deployment> {
   const { world } = estate;
   const { rng, scheduler } = world;
+  estate.isConfigOutdated = estate.former.some(({ site }) => site.clusterId === destination.clusterId);
   let site = emptySite(estate, destination);
   site.isReadOnly = rng.chance(0.1);
   let wanted = request.mark === undefined ? 'latest' : formatTime(request.mark.at);
@@ -129,7 +130,7 @@ export async function restoreWithLostState(estate: Estate): Promise<Deployment> 
 
 /** If the command asks which history to restore, the operator recognizes production by its description. */
 async function runRestore(estate: Estate, site: Site, wanted: string, options, given?: SimProcess) {
-  const { world, production, isContested } = estate;
+  const { world, production, isContested, isConfigOutdated } = estate;
   // The calls of a process take time, so that the bystanders get to run between them.
   const process = given ?? world.process('restore');
   const { asCopy = false, abandon = false } = options;
@@ -139,7 +140,7 @@ async function runRestore(estate: Estate, site: Site, wanted: string, options, g
     if (error.context?.histories === undefined) throw error;
     const from = production.site.clusterId;
     world.note('history chosen');
-    world.require('a copy never affects production', isContested, error.message);
+    world.require('a copy never affects production', isContested || isConfigOutdated, error.message);
     const isOffered = error.context.histories.some((one) => one.clusterId === from);
     world.require('production is among the choices', isOffered, error.message);
     return await restoreTo(site, wanted, { asCopy, abandon, from }, process);

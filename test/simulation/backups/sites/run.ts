@@ -180,6 +180,19 @@ const rehearseWithoutSayingSo: Event = async (estate) => {
   world.note('rehearsal corrected');
 };
 
+/** Production never gets to report this rehearsal. Only its own configuration shows that it was not replaced. */
+const rehearseWhileDown: Event = async (estate) => {
+  const { world, production } = estate;
+  production.destroy();
+  await world.sleep(100);
+  const rehearsal = await restore(estate, production.site, { mark: pickMark(estate) });
+  if (world.violations.length > 0) return;
+  await rehearsal.work();
+  rehearsal.destroy();
+  estate.isContested = true;
+  await takeOver(estate, await restore(estate, production.site, {}));
+};
+
 /** The follower returns after an outage that was longer than the retention. The operator needs a time in the outage. */
 const outage: Event = async (estate) => {
   const { world, production } = estate;
@@ -314,6 +327,7 @@ const SEQUENCES: Readonly<Record<number, readonly Event[]>> = {
   10: [loseDiskDuringRestore],
   12: [loseMetaStoreDuringRestore],
   13: [loseProduction, rehearseWithoutSayingSo],
+  14: [rehearseWhileDown],
   19: [moveTwice],
 };
 

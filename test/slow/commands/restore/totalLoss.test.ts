@@ -38,10 +38,10 @@ test('each of several total losses is restored by the advised command, under an 
   expect(ids.size).toBe(5);
   expect(await site.plan()).toMatchObject({ decision: 'nothing to do' });
 
-  // An operator who has only the first configuration gets the same entries.
+  // An operator who has only the first configuration is asked, and gets the same entries.
   site.lose();
   site.configured = CLUSTER_ID;
-  expect(await site.restore()).toBe('abc');
+  expect(await site.restoreReplacement()).toBe('abc');
 });
 
 test('a time selects the last moment before it, and the later entries are counted and exported', async () => {

@@ -11,10 +11,11 @@ import {
   listToMeasure,
   listWithBackups,
   listWithSameName,
+  withConfigured,
 } from '../../../../core/native/lineage/history.ts';
 import { listOf } from '../../../../core/text.ts';
 import { findFirstBackupTime } from '../../../../repository/identity.ts';
-import { isNewStart } from '../../../../repository/native/lineage/newStart.ts';
+import { isDeclared } from '../../../../repository/native/lineage/declarations.ts';
 import { findLastCutTime } from '../../../../repository/native/lineage/restores.ts';
 import { viewIncomplete } from '../../../../repository/native/moments/incomplete.ts';
 import { listArchivedClusters, newestFirst } from '../../../../repository/native/moments/moments.ts';
@@ -59,14 +60,17 @@ export async function observeHistories(
     // Unrelated clusters may share the repository, with permissions of their own.
     await (connected.length === 0 || connected.includes(id) ? observe() : ignorePortError(observe, 'denied'));
   }
-  const observed = { reader, destination, lineage, clusters };
+  const declared: ClusterId[] = [];
+  for (const clusterId of own.flatMap((id) => lineage.listAllReplacements(id)))
+    if (await isDeclared({ repository, clusterId })) declared.push(clusterId);
+  const observed = { reader, destination, lineage, clusters, declared };
   const toMeasure = listToMeasure(observed);
   for (const [id, cluster] of clusters)
     if (toMeasure.includes(id)) clusters.set(id, { ...cluster, entries: (await reader.measure(id)).entries });
   const clusterId = findConfigured(observed);
   if (clusterId === undefined || restored.includes(clusterId)) return observed;
   const location = { repository, clusterId };
-  if (listWithSameName(observed).every((id) => id === clusterId) || (await isNewStart(location)))
+  if (listWithSameName(observed).every((id) => id === clusterId) || (await isDeclared(location)))
     return observed;
   return { ...observed, unlinked: { clusterId, firstBackupAt: await findFirstBackupTime(location) } };
 }
@@ -92,9 +96,10 @@ async function observeCuts(
 }
 
 /** Lists the histories that may be meant. `--from` may name any cluster, including a copy and a replaced one. */
-export async function listOffered(histories: Histories): Promise<ClusterId[]> {
+export async function listOffered(histories: Histories, isPointNamed = false): Promise<ClusterId[]> {
   const { from } = histories.destination;
-  if (from === undefined) return chooseHistory(histories);
+  if (from === undefined)
+    return isPointNamed ? chooseHistory(histories) : withConfigured(histories, chooseHistory(histories));
   // Until its first moment, a copy stands for the one from which it was restored.
   const restored = histories.lineage.listRestores().filter(({ isFinished }) => isFinished);
   const all = [...new Set([...listWithBackups(histories), ...restored.map(({ clusterId }) => clusterId)])];

@@ -5,25 +5,25 @@ import { readUnlessNewer } from '../../repository.ts';
 import type { ArchiveLocation } from '../moments/periods.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../snapshots/format.ts';
 
-/** The operator's statement that a cluster was meant to start without the entries of an earlier one with its name. */
-const newStartSchema = z.strictObject({
+/** The operator's statement that a cluster is production, whichever cluster had its name or its configuration before. */
+const declarationSchema = z.strictObject({
   schemaVersion: z.literal(1),
   kind: z.literal('new-start'),
   clusterId: clusterIdSchema,
   digest: digestSchema,
 });
 
-const newStartKey = (cluster: ClusterId): string => `clusters/${cluster}/new-start.json`;
+const declarationKey = (cluster: ClusterId): string => `clusters/${cluster}/new-start.json`;
 
-export async function recordNewStart({ repository, clusterId }: ArchiveLocation): Promise<void> {
+export async function recordDeclaration({ repository, clusterId }: ArchiveLocation): Promise<void> {
   const document = withDigest({ schemaVersion: 1, kind: 'new-start', clusterId });
-  await repository.put(newStartKey(clusterId), encodeDocument(document));
+  await repository.put(declarationKey(clusterId), encodeDocument(document));
 }
 
 /** A damaged record counts as absent, so the operator is asked again. */
-export async function isNewStart({ repository, clusterId }: ArchiveLocation): Promise<boolean> {
-  const found = await readUnlessNewer(repository, newStartKey(clusterId), (bytes) =>
-    decodeSigned(newStartSchema, bytes),
+export async function isDeclared({ repository, clusterId }: ArchiveLocation): Promise<boolean> {
+  const found = await readUnlessNewer(repository, declarationKey(clusterId), (bytes) =>
+    decodeSigned(declarationSchema, bytes),
   );
   return found?.ok === true && found.value.clusterId === clusterId;
 }
