@@ -62,9 +62,10 @@ export async function assessRestore(cluster: Cluster, state: ClusterState): Prom
       newer: latest?.newer,
       doubts: latest?.doubts ?? [],
       choices: latest?.objection instanceof AmbiguousHistory ? latest.objection.histories : [],
-      newest: cut
-        ? describeCut(cut)
-        : restorePoint && `restore point ${restorePoint.name ?? restorePoint.id}`,
+      newest:
+        latest && cut
+          ? describeLatest(latest)
+          : restorePoint && `restore point ${restorePoint.name ?? restorePoint.id}`,
       later: isOwnHistory(latest, clusterId) ? [...new Set(later.map(({ logId }) => logId))] : [],
     });
   }
@@ -72,7 +73,14 @@ export async function assessRestore(cluster: Cluster, state: ClusterState): Prom
   if (latest?.cut.cluster.name !== name)
     return reportLostWithSameName(await describeLostWithSameName(cluster));
   const { cut, objection } = latest;
-  return [reportPredecessor({ newest: describeCut(cut), wanted: cut.moment ? 'latest' : cut.id, objection })];
+  return [
+    reportPredecessor({ newest: describeLatest(latest), wanted: cut.moment ? 'latest' : cut.id, objection }),
+  ];
+}
+
+/** While several histories compete, the newest cut may be that of a rehearsal. */
+function describeLatest({ cut, offered }: Preview): string {
+  return offered.length > 1 ? 'a backup with more than one history' : describeCut(cut);
 }
 
 /** `restore-in-place` reads only the configured cluster's backups, which are outdated if it was replaced. */
@@ -99,7 +107,7 @@ async function assessNewLogs(
   if (latest === undefined || (isOwnHistory(latest, clusterId) && cut?.cluster.id === clusterId))
     return [reportLossWithNewLogs(loss, cut && describeCut(cut))];
   const obstacle = isOwnHistory(latest, clusterId) ? 'backups of the source' : 'outdated id';
-  return [reportLossWithNewLogs({ ...loss, obstacle }, describeCut(latest.cut))];
+  return [reportLossWithNewLogs({ ...loss, obstacle }, describeLatest(latest))];
 }
 
 /**

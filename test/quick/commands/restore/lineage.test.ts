@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { assess } from '../../../../src/commands/assess/native.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
@@ -88,6 +89,8 @@ test.each([
   await rehearsal.restore(to === 'latest' ? to : time);
   if (entry !== undefined) await rehearsal.archive(entry);
   site.lose();
+  const [{ message }] = (await assess(site.open().cluster)).findings;
+  expect(message).toMatch(/more than one history.*will ask which of these is production/);
   await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
   expect(await site.restore('latest', { from: site.configured })).toBe('ab');
   await site.archive('c');
