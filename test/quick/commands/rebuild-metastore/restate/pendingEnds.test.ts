@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { planRegisters } from '../../../../../src/commands/rebuild-metastore/restate/plan.ts';
+import { planRegisters, registersKind } from '../../../../../src/commands/rebuild-metastore/restate/plan.ts';
 import { withEarlierDoubts } from '../../../../../src/commands/rebuild-metastore/restate/replan.ts';
 import { registersText } from '../../../../../src/commands/rebuild-metastore/restate/text.ts';
 import { CHAINS, PARTITIONS } from '../../../../../src/core/restate/values.ts';
@@ -15,25 +15,29 @@ import { registersOfThree } from '../../../../support/restate/standingCluster.ts
 const STATED = { nodes: [], plannedAt: 1_800_000_000 };
 const BACKUP = registersOfThree();
 
-/** Plans a rebuild from a backup that lacks the end of the first segment. */
-function plan({ observed = [1, 2, 3].map((id) => waiting(id)), kind = 'etcd', accepted = [] }) {
+/** By default, it plans a rebuild from a backup that lacks the end of the first segment. */
+function plan({
+  observed = [1, 2, 3].map((id) => waiting(id)),
+  kind = 'etcd',
+  accepted = [],
+  stored = everywhere(
+    { 0: ['sealed 11/11', 'open 5/5'] },
+    observed.map((_, index) => index + 1),
+  ),
+  source = 'backup',
+}) {
   const observation = {
-    evidence: evidence({
-      observed,
-      sets: [decodeSet('backup', 'backup B', BACKUP).set],
-      stored: everywhere(
-        { 0: ['sealed 11/11', 'open 5/5'] },
-        observed.map((_, index) => index + 1),
-      ),
-      stated: STATED,
-    }),
+    evidence: evidence({ observed, sets: [decodeSet(source, 'copy B', BACKUP).set], stored, stated: STATED }),
     nodes: observed.map(({ address, ident }) => ({
       address,
       answer: { kind: 'answered', ident, caches: new Map() },
     })),
     locations: [],
     controlledBy: 'operator',
-    store: { kind, state: kind === 'etcd' ? 'empty' : 'lost', registers: new Map() },
+    store:
+      source === 'store'
+        ? { kind, state: 'serves', registers: BACKUP }
+        : { kind, state: kind === 'etcd' ? 'empty' : 'lost', registers: new Map() },
     damaged: [],
   };
   const consent = { acceptLoss: new Set(), acceptUnproven: new Set(['cluster', ...accepted]) };
@@ -97,6 +101,37 @@ describe('a plan with a node that is unreachable, while the others wait', () => 
     }));
     const again = withEarlierDoubts({ ...earlier, verdict: 'proven', logs, problems: [] }, earlier);
     expect(again).toMatchObject({ verdict: 'unproven', logs: earlier.logs });
+  });
+});
+
+test('a plan that writes no chain exits with 3 while a node is unreachable, but needs no consent for it', () => {
+  const stored = everywhere({ 0: ['open 5/5'] }, [1, 2]);
+  const made = plan({ observed: [live(1, {}), live(2, {})], stored, source: 'store' });
+  expect([made.verdict, made.decision, registersKind.exitCode(made)]).toEqual(['unproven', 'apply', 3]);
+  expect(made.text).toContain('further records on');
+});
+
+describe('the last records, which only one node has,', () => {
+  const stored = new Map([...everywhere({ 0: ['open 5/5'] }), ...everywhere({ 0: ['open 9/5'] }, [3])]);
+  const listSteps = ({ actions }) =>
+    actions
+      .map(({ step }) => step)
+      .filter((step) => /^(fill|copy the last records|start the partitions)$/.test(step));
+
+  test('are copied without a consent, before the partitions start', () => {
+    const made = plan({ stored });
+    expect([made.decision, made.logs[0].toCopy]).toEqual(['apply', { logletId: '0_0', from: 5n, to: 9n }]);
+    expect(listSteps(made)).toEqual(['fill', 'copy the last records', 'start the partitions']);
+  });
+
+  test('are copied first if the nodes have joined a rebuild that has stopped', () => {
+    const made = plan({ stored, observed: [1, 2, 3].map((id) => ({ ...waiting(id), ...live(id, {}) })) });
+    expect(listSteps(made)).toEqual(['copy the last records', 'fill']);
+  });
+
+  test('need a consent if a running node would start the partitions', () => {
+    const made = plan({ stored, observed: ONE_RUNNING });
+    expect([made.needs.includes('--accept-unproven 0'), made.logs[0].toCopy]).toEqual([true, undefined]);
   });
 });
 
