@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
-import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { joiningNodes, liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, NODES } from '../../../core/restate/values.ts';
 import { listOf, names } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
@@ -301,7 +301,7 @@ function etcdSteps(
     const now = withSaved(input, saved);
     await runSteps(steps, { ...now, admin, reporter, made: now.plan.newEtcd ?? made });
   };
-  const waiting = liveNodes(plan).filter(({ state }) => state !== 'ALIVE');
+  const waiting = joiningNodes(plan).filter(({ state }) => state !== 'ALIVE');
   return [
     { inner: steps, run },
     waiting.length > 0 && {

@@ -3,7 +3,7 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { Verdict } from '../../../core/evidence.ts';
 import { logletNamed } from '../../../core/restate/logs/loglets.ts';
-import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { joiningNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
 import { adviceText, capital, listed } from '../../../core/text.ts';
 import { PLACEHOLDER_VERSION, requireValue } from '../../../engines/restate/format/placeholders.ts';
@@ -122,7 +122,7 @@ async function planChainsAgain(input: SavedInput): Promise<SavedRebuild> {
 
 async function planWithRecords(input: SavedInput): Promise<ReturnType<typeof draftRegisters>> {
   const { plan, extra, clock } = input;
-  const missing = await awaitNodesJoined(input, liveNodes(plan), () => true);
+  const missing = await awaitNodesJoined(input, joiningNodes(plan), () => true);
   if (missing.length > 0) throw cannotRead(`${listed(missing)} did not join`);
   // Once a log-server reports these loglets, it also returns their records, and no sequencer has to be guessed.
   await askSequencers(

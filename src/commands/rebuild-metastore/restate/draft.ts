@@ -10,7 +10,12 @@ import { registersForInspection, withoutLost } from '../../../core/restate/rebui
 import type { PlannedRegister } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { type RebuiltSet, rebuildSet, verdictOfSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { guessedSequencers } from '../../../core/restate/rebuild/sequencers.ts';
-import { findLiftedFreezes, nodeIdAt, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
+import {
+  findLiftedFreezes,
+  listEmptiedNodes,
+  nodeIdAt,
+  sameAddress,
+} from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
@@ -139,7 +144,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };
-  if (ends.length > 0) values.set(HANDOVER, handOver(extras, values, evidence));
+  if (ends.length > 0) values.set(HANDOVER, handOver(extras, values, evidence, rebuilt.logs));
   return { plan: { ...decided, assumptions: listAssumptions(decided, observation) }, values };
 }
 
@@ -246,6 +251,7 @@ type Body = Omit<RegistersPlan, 'planId' | 'actions' | 'assumptions'>;
 function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): RegistersPlan['nodes'] {
   const { nodes, evidence, locations, store, controlledBy } = observation;
   const isStoreReplaced = store.kind === 'builtin' && store.state === 'lost';
+  const emptied = listEmptiedNodes(rebuilt.nodes, evidence);
   return nodes.map(({ address, answer }) => {
     const id = nodeIdAt(evidence, rebuilt.nodes, address);
     const known = rebuilt.nodes.find((node) => node.id === id);
@@ -272,6 +278,7 @@ function planNodes(observation: RestateObservation, rebuilt: RebuiltSet): Regist
       address,
       state: answer.kind === 'answered' ? answer.ident.status : 'silent',
       setAside,
+      ...(emptied.some((one) => one.id === id) && { emptied: true as const }),
       ...(isRestarted && !setAside && { restart: true as const }),
     };
   });

@@ -1,6 +1,7 @@
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent, listSubjects } from '../../../core/consent.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
+import { logletName } from '../../../core/restate/logs/loglets.ts';
 import type { RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { type SetEvidence, sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
@@ -24,7 +25,12 @@ export function listPendingLogs(
   { evidence, store }: RestateObservation,
 ): RebuiltLog[] {
   const { observed, stored, sets, stated } = evidence;
-  const isWaiting = observed.some(({ address, ident }) => stored.has(address) && ident?.node === undefined);
+  const isWaiting = observed.some(
+    ({ address, ident }) =>
+      stored.has(address) &&
+      ident?.node === undefined &&
+      !nodes.some((node) => sameAddress(node.address, address) && node.emptied),
+  );
   const keepsRunning = observed.some(
     ({ address, ident }) =>
       ident?.node !== undefined && !nodes.some((node) => sameAddress(node.address, address) && node.setAside),
@@ -90,23 +96,32 @@ export function describeEnds(plan: EndsOfPlan): string[] {
   );
 }
 
-type Remembered = Omit<Handover, 'registers'>;
+type Remembered = Omit<Handover, 'registers' | 'seenTails'>;
 
 export function handOver(
   { unknowns, guessedFeatures, frozenElections }: Remembered,
   values: RegisterSet,
-  { sets }: SetEvidence,
+  { sets, seenTails: earlier = [] }: SetEvidence,
+  logs: readonly RebuiltLog[],
 ): RegisterValue {
   const registers = new Map([[PARTITIONS, requireValue(values, PARTITIONS)]]);
   const chains = newestCopy(CHAINS, sets);
   if (chains !== undefined) registers.set(CHAINS, chains.value);
-  return encodeHandover({ registers, unknowns, ...omitUndefined({ guessedFeatures, frozenElections }) });
+  const tails = logs.flatMap(({ toCopy }) =>
+    toCopy ? { logletId: logletName(toCopy.logletId), tail: toCopy.to } : [],
+  );
+  return encodeHandover({
+    registers,
+    unknowns,
+    seenTails: [...earlier, ...tails],
+    ...omitUndefined({ guessedFeatures, frozenElections }),
+  });
 }
 
 /** A plan that continues an unfinished rebuild inherits its guesses, and the elections that it has unfrozen. */
 export function withHandedOver<Own extends Remembered>(own: Own, handover: Handover | undefined): Own {
   if (handover === undefined) return own;
-  const { registers: _, unknowns, ...steps } = handover;
+  const { registers: _, seenTails: __, unknowns, ...steps } = handover;
   const others = own.unknowns.filter(({ code }) => unknowns.every((one) => one.code !== code));
   return { ...steps, ...own, unknowns: [...unknowns, ...others] };
 }

@@ -6,7 +6,7 @@ import { describeApplication, describeLoss } from '../../../core/restate/applica
 import { describeIgnored, describeRecovered } from '../../../core/restate/application/recoveredServices.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
 import {
-  liveNodes,
+  joiningNodes,
   type PlannedRegister,
   type RestateLogPlan,
 } from '../../../core/restate/rebuild/rebuildPlan.ts';
@@ -228,8 +228,8 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
 function describeVerdict(plan: RegistersPlan): string[] {
   const { verdict, logs, nodes, stated } = plan;
   const doubted = listDoubtedNodes(plan);
-  const silent = nodes.filter(({ state }) => state === 'silent').map(({ name }) => name);
-  const older = liveNodes(plan).flatMap(({ id, name }) => (doubted.some((one) => one === id) ? name : []));
+  const silent = nodes.filter(({ state, emptied }) => state === 'silent' || emptied).map(({ name }) => name);
+  const older = joiningNodes(plan).flatMap(({ id, name }) => (doubted.some((one) => one === id) ? name : []));
   const idsWith = (isIt: (log: RestateLogPlan) => boolean): string[] =>
     logs.filter(isIt).map(({ logId }) => logId);
   const unproven = idsWith((log) => log.verdict !== 'proven');
@@ -240,9 +240,9 @@ function describeVerdict(plan: RegistersPlan): string[] {
       silent.length > 0 &&
       stated.lost === undefined &&
       `ATTENTION: The logs continue without the records on ${names(silent)}. If another disk was empty or an older copy, ` +
-        'acknowledged work is missing, and may exist only there.',
+        'acknowledged work is missing.',
     older.length > 0 &&
-      `ATTENTION: The logs continue on the older disks of ${names(older)}. Work that only their current disks had is missing.`,
+      `ATTENTION: The logs continue on the older disks of ${names(older)}. Any work that only their current disks had is missing.`,
     guessed.length > 0 &&
       `ATTENTION: Ends of segments were guessed in ${logsText(guessed)}. ${RISK_OF_WRONG_END}`,
   );

@@ -1,11 +1,11 @@
 import { ascending, largest } from '../../compare.ts';
 import { isWithin } from '../../evidence.ts';
 import { inflect, listed, plural } from '../../text.ts';
-import { fMajority, logletName, membersOf } from '../logs/loglets.ts';
+import { fMajority, logletName, logletNamed, membersOf, splitLogletId } from '../logs/loglets.ts';
 import { showsAppliedFrom } from '../logs/statedLsns.ts';
 import { isReplicated, type Loglet, nodeName, type Problem, toServerId } from '../values.ts';
 import { type LogletAnswer, type LogletSpan, type RebuiltLog, withProblem } from './rebuiltLog.ts';
-import { listBlankNodes, type SetEvidence } from './setEvidence.ts';
+import { listBlankNodes, listEmptiedNodes, type SetEvidence } from './setEvidence.ts';
 import { isWriteQuorum, nameWithId, type Witnesses } from './witnesses.ts';
 
 /**
@@ -25,7 +25,10 @@ export function withRecordsToCopy(
 ): RebuiltLog {
   const last = log.segments.at(-1)?.segment;
   if (last === undefined || !isReplicated(last) || isLedByRunning(last, evidence, witnesses)) return log;
-  const given = (answers.get(last.logletId) ?? []).filter(({ nodeId }) => last.nodeset.includes(nodeId));
+  const emptied = listEmptiedNodes(witnesses.nodes, evidence).map(({ id }) => id);
+  const given = (answers.get(last.logletId) ?? []).filter(
+    ({ nodeId }) => last.nodeset.includes(nodeId) && !emptied.includes(nodeId),
+  );
   const tails = given.map(({ copy }) => copy.localTail).sort(ascending);
   const to = tails.at(-1);
   const safe = tails.findLast((tail) => isWriteQuorum(last, witnesses.nodes, listReaching(given, tail)));
@@ -101,6 +104,26 @@ export function doubtOlderDisks(
       'Otherwise any log may LOSE the work that only those disks had, and a partition stops at a record that no node has.',
     consentFor: older.map(toServerId),
   };
+}
+
+/** Once their only holder has been taken back as well, the disks agree again, and only the rebuild remembers the records. */
+export function doubtVanished(
+  logId: number,
+  answers: Answers,
+  { seenTails = [] }: SetEvidence,
+): Problem | undefined {
+  const vanished = seenTails.find(({ logletId, tail }) => {
+    const id = logletNamed(logletId);
+    return splitLogletId(id).logId === logId && listReaching(answers.get(id) ?? [], tail).length === 0;
+  });
+  return (
+    vanished && {
+      weighs: 'unproven',
+      message:
+        `Loglet ${vanished.logletId} had more records when this rebuild began, so a disk was replaced since then. ` +
+        'Put it back if you have it. Otherwise the log may LOSE acknowledged work.',
+    }
+  );
 }
 
 /** Finds the end of the last records that are known to have been acknowledged, and have not been trimmed. */

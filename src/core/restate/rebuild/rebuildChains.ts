@@ -11,7 +11,7 @@ import {
   type Problem,
   type Segment,
 } from '../values.ts';
-import { doubtOlderDisks, withRecordsToCopy } from './lastRecords.ts';
+import { doubtOlderDisks, doubtVanished, withRecordsToCopy } from './lastRecords.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import { type LogletAnswer, type LogletShape, type RebuiltLog, withProblem } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
@@ -104,9 +104,12 @@ function rebuildLogs(
   const resting = new Set(isInStore ? [] : listResting(evidence, answering));
   const witnesses = { nodes, answering, resting };
   const areChainsInUse = isWhole && copy.set.source !== 'backup' && resting.size === 0;
-  const marked = logs.map((log) =>
-    withRecordsToCopy(log, answers.get(log.logId) ?? new Map(), evidence, witnesses),
-  );
+  const isEveryDiskSeen = shape.nodeset.every((id) => answering.has(id));
+  const marked = logs.map((log) => {
+    const own = answers.get(log.logId) ?? new Map();
+    const vanished = isEveryDiskSeen ? doubtVanished(log.logId, own, evidence) : undefined;
+    return withProblem(withRecordsToCopy(log, own, evidence, witnesses), vanished);
+  });
   const doubts = [
     doubtUnreachable(evidence, witnesses, { shape, areChainsInUse }),
     doubtOlderDisks(marked, answers, evidence, witnesses),

@@ -109,6 +109,8 @@ export const plannedNodeSchema = z.strictObject({
    * then takes a later epoch.
    */
   restart: z.literal(true).exactOptional(),
+  /** The node has lost its records, so Restate will stop it. */
+  emptied: z.literal(true).exactOptional(),
 });
 export type PlannedNode = Frozen<z.infer<typeof plannedNodeSchema>>;
 
@@ -171,6 +173,11 @@ export function chainsVersion({ registers }: Pick<SetRebuild, 'registers'>): num
 /** The nodes that answered when the plan was made. */
 export function liveNodes({ nodes }: Pick<SetRebuild, 'nodes'>): PlannedNode[] {
   return nodes.filter(({ state }) => state !== 'silent');
+}
+
+/** The nodes that a run can wait for. */
+export function joiningNodes(plan: Pick<SetRebuild, 'nodes'>): PlannedNode[] {
+  return liveNodes(plan).filter(({ emptied }) => !emptied);
 }
 
 /** A lost built-in store is replaced by provisioning a new one. */

@@ -42,6 +42,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly records?: ReadonlyMap<bigint, readonly RecordEvidence[]>;
   /** The logs whose records contradict the chain in a register. Absent if they were not compared. */
   readonly shiftedLogs?: readonly ShiftedLog[];
+  /** The tails that an unfinished rebuild has seen on too few nodes. */
+  readonly seenTails?: readonly { readonly logletId: string; readonly tail: bigint }[];
   readonly backedUpEnds?: readonly BackedUpEnd[];
   /** Whether each partition answers its clients. Present if a metadata store is serving. */
   readonly answers?: ReadonlyMap<number, PartitionAnswer>;
@@ -250,6 +252,16 @@ export function listBlankNodes(nodes: readonly ClusterNode[], evidence: SetEvide
     copies.some(showsExistence) ? [] : (nodeIdAt(evidence, nodes, address) ?? []),
   );
   return nodes.filter(({ id, storageState }) => ids.includes(id) && storageState === 'read-write');
+}
+
+/**
+ * The waiting log-servers that have lost their records, while others have some. Restate stops such a node as soon as it
+ * joins, so it is of no more use than an unreachable one.
+ */
+export function listEmptiedNodes(nodes: readonly ClusterNode[], evidence: SetEvidence): ClusterNode[] {
+  const blank = listBlankNodes(nodes, evidence);
+  if (blank.length === evidence.stored.size) return [];
+  return blank.filter(({ id }) => evidence.observed.every(({ ident }) => ident?.node?.id !== id));
 }
 
 export function sameAddress(a: string, b: string): boolean {

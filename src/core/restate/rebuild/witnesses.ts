@@ -3,7 +3,7 @@ import { inflect, listed } from '../../text.ts';
 import { membersOf, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, nodeName, type Problem, toServerId } from '../values.ts';
 import type { LogletShape } from './rebuiltLog.ts';
-import { listBlankNodes, nodeIdAt, type SetEvidence } from './setEvidence.ts';
+import { listEmptiedNodes, nodeIdAt, type SetEvidence } from './setEvidence.ts';
 
 /** The log-servers on whose answers a rebuild depends. */
 export interface Witnesses {
@@ -31,15 +31,16 @@ export function doubtUnreachable(
   const silent = shape.nodeset.filter((id) => !answering.has(id));
   const unlisted = areChainsInUse ? [] : listUnlisted(evidence, nodes);
   const missing = [...silent.map((id) => nameWithId(nodes, id)), ...unlisted];
-  if (missing.length === 0) return undefined;
+  const emptied = listEmptiedNodes(nodes, evidence).map(({ id }) => id);
+  if (missing.length === 0) return areChainsInUse ? undefined : doubtEmptied(emptied, shape, nodes);
   const report = (risk: string, needsConsent: boolean): Problem => ({
     weighs: 'unproven',
     message: `The logs may have further records on ${listed(missing)}, which cannot be reached. ${risk}`,
     ...(silent.length > 0 && { wouldSettle: [silent.map(toServerId)] }),
-    consentFor: needsConsent ? [...silent.map(toServerId), ...unlisted] : [],
+    consentFor: needsConsent ? [...[...silent, ...emptied].map(toServerId), ...unlisted] : [],
   });
-  const blank = listBlankNodes(nodes, evidence).map(({ name }) => name);
-  if (blank.length > 0 && blank.length < answering.size)
+  const blank = emptied.map((id) => nameWithId(nodes, id));
+  if (blank.length > 0)
     return report(
       `The other copies may have been lost with the emptied ${inflect(blank.length, 'disk')} of ${listed(blank)}. ` +
         'Continuing without those records may LOSE acknowledged work.',
@@ -51,6 +52,23 @@ export function doubtUnreachable(
         'If the disk of another node was put back from a snapshot, continuing may LOSE acknowledged work.',
         true,
       );
+}
+
+function doubtEmptied(
+  emptied: readonly number[],
+  shape: LogletShape,
+  nodes: readonly ClusterNode[],
+): Problem | undefined {
+  // `compareWithBackups` judges a write quorum of empty disks.
+  if (emptied.length === 0 || isWriteQuorum(shape, nodes, emptied)) return undefined;
+  return {
+    weighs: 'unproven',
+    message:
+      `The logs may have had further records on ${listed(emptied.map((id) => nameWithId(nodes, id)))}, whose disk is empty. ` +
+      'Put it back if it still exists. Otherwise, if the disk of another node was put back from a snapshot, ' +
+      'continuing may LOSE acknowledged work.',
+    consentFor: emptied.map(toServerId),
+  };
 }
 
 export function isWriteQuorum(

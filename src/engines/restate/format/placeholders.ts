@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { Frozen } from '../../../core/codec/common.ts';
+import { type Frozen, positionSchema } from '../../../core/codec/common.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { frozenElectionsSchema, unknownSchema } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
@@ -28,19 +28,23 @@ const handoverSchema = z.object({
   unknowns: z.array(unknownSchema),
   guessedFeatures: z.array(z.string()).exactOptional(),
   frozenElections: frozenElectionsSchema.exactOptional(),
+  /** The tails that too few nodes had reached. */
+  seenTails: z.array(z.object({ logletId: z.string(), tail: positionSchema })).default([]),
 });
 
 export type Handover = Omit<Frozen<z.infer<typeof handoverSchema>>, 'registers'> & {
   readonly registers: RegisterSet;
 };
 
-export function encodeHandover({ registers, ...rest }: Handover): RegisterValue {
+export function encodeHandover({ registers, seenTails, ...rest }: Handover): RegisterValue {
   const listed = [...registers].map(([key, { version, bytes }]) => ({
     key,
     version,
     base64: Buffer.from(bytes).toString('base64'),
   }));
-  return { version: PLACEHOLDER_VERSION, bytes: Buffer.from(JSON.stringify({ ...rest, registers: listed })) };
+  const tails = seenTails.map(({ logletId, tail }) => ({ logletId, tail: String(tail) }));
+  const text = JSON.stringify({ ...rest, registers: listed, seenTails: tails });
+  return { version: PLACEHOLDER_VERSION, bytes: Buffer.from(text) };
 }
 
 /** Returns `undefined` unless the store holds the placeholders of a rebuild. */

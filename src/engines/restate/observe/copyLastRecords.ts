@@ -1,7 +1,7 @@
 import { smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { logletNamed } from '../../../core/restate/logs/loglets.ts';
-import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { joiningNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, listLoglets, toServerId } from '../../../core/restate/values.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { loadSaved, type SavedSet } from '../registers/fill.ts';
@@ -22,7 +22,7 @@ export async function copyLastRecords(input: SavedSet): Promise<void> {
     const logletId = logletNamed(name);
     const loglet = chains && listLoglets(chains).find((one) => one.logletId === logletId);
     if (loglet === undefined) throw new Error(`the run's ${CHAINS} has no ${name}`);
-    const addresses = liveNodes(plan)
+    const addresses = joiningNodes(plan)
       .filter(({ id }) => loglet.nodeset.some((member) => toServerId(member) === id))
       .map(({ address }) => address);
     // A log-server accepts such copies only in a sealed loglet.

@@ -4,7 +4,7 @@ import type { FeatureCheck } from '../../../core/restate/application/application
 import type { SequencerStatus } from '../../../core/restate/evidence.ts';
 import { logletNamed } from '../../../core/restate/logs/loglets.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
-import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { joiningNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import {
   sameSequencers,
   sequencersToCorrect,
@@ -60,7 +60,9 @@ export async function askSequencers(
   schedule: Schedule = RETRYING,
 ): Promise<readonly SequencerStatus[]> {
   const { cluster, clock } = input;
-  const nodes = liveNodes(input.plan).flatMap(({ id, address }) => (id === undefined ? [] : { id, address }));
+  const nodes = joiningNodes(input.plan).flatMap(({ id, address }) =>
+    id === undefined ? [] : { id, address },
+  );
   let observed: readonly SequencerStatus[] = [];
   await pollUntil(clock, schedule, async () => {
     const asked = await findResponders(cluster, nodes, loglets);

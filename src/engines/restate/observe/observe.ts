@@ -133,6 +133,7 @@ export async function observeRestate(
     stored,
     signsOfLife,
     ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures, backedUpEnds: extra.backedUpEnds }),
+    ...(handover && { seenTails: handover.seenTails }),
     stated: extra.stated,
   };
   const { evidence: found, failures: endFailures } = await observeEnds(cluster, unread);

@@ -5,7 +5,7 @@ import { newAddress } from '../../../core/restate/rebuild/movedNodes.ts';
 import {
   chainsVersion,
   isProvisioned,
-  liveNodes,
+  joiningNodes,
   type PlannedNode,
   type SetRebuild,
 } from '../../../core/restate/rebuild/rebuildPlan.ts';
@@ -167,7 +167,7 @@ function decodedEpoch(key: string, value: RegisterValue | undefined): PartitionE
  */
 export async function awaitJoined(input: SavedSet, wanted = chainsVersion(input.plan)): Promise<string[]> {
   const { plan } = input;
-  return await awaitNodesJoined(input, liveNodes(plan), (versions) =>
+  return await awaitNodesJoined(input, joiningNodes(plan), (versions) =>
     plan.registers.every(
       ({ key, version }) => (versions.get(key) ?? version) >= (key === CHAINS ? wanted : version),
     ),

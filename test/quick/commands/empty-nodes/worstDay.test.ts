@@ -269,7 +269,7 @@ describe('the plan of a rebuild', () => {
 
   test.each([
     ['proven', 'every node has all backed-up records', { 1: 49n, 2: 49n, 3: 49n }],
-    ['proven', 'one disk is empty', { 1: 0n, 2: 60n, 3: 60n }],
+    ['unproven', 'one disk is empty', { 1: 0n, 2: 60n, 3: 60n }],
     ['unproven', 'the disks of a write quorum are empty', { 1: 0n, 2: 0n, 3: 60n }],
   ])('calls a log %s if %s', async (verdict, _, lastRecords) => {
     expect((await planRebuild(lastRecords)).logs).toMatchObject([{ verdict, loss: { lost: [] } }]);

@@ -42,7 +42,6 @@ describe('while a node is unreachable, no log is proven, and the rebuild', () =>
         observed: [live(1, { [CHAINS]: 1 }), live(3, { [CHAINS]: 1 })],
       },
     ],
-    ['another node has an empty disk', { sets: [STORE], stored: storedOn(['open 9/9'], ['open 1/1']) }],
   ])('needs a consent for that node if %s', (_, given) => {
     expect(listDoubted(given)).toEqual(['N2']);
   });
@@ -58,4 +57,11 @@ describe('while a node is unreachable, no log is proven, and the rebuild', () =>
 test('a log is proven once every node answers', () => {
   const stored = new Map([...storedOn(['open 9/9']), ['http://n2/', [copy(0, 0, 'open 9/9')]]]);
   expect(rebuilt({ sets: [BACKUP], stored }).verdict).toBe('proven');
+});
+
+test('a node with an empty disk proves as little as an unreachable one', () => {
+  const stored = storedOn(['open 9/9'], ['open 1/1']);
+  expect(listDoubted({ sets: [STORE], stored })).toEqual(['N2', 'N3']);
+  stored.set('http://n2/', [copy(0, 0, 'open 9/9')]);
+  expect(rebuilt({ sets: [BACKUP], stored }).logs[0].problems).toMatchObject([{ consentFor: ['N3'] }]);
 });

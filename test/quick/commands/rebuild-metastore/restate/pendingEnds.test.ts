@@ -121,6 +121,7 @@ describe('the last records, which only one node has,', () => {
   test('are copied without a consent, before the partitions start', () => {
     const made = plan({ stored });
     expect([made.decision, made.logs[0].toCopy]).toEqual(['apply', { logletId: '0_0', from: 5n, to: 9n }]);
+    expect(readHandover(withPlaceholders(made.values)).seenTails).toEqual([{ logletId: '0_0', tail: 9n }]);
     expect(listSteps(made)).toEqual(['fill', 'copy the last records', 'start the partitions']);
   });
 
