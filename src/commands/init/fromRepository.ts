@@ -160,7 +160,7 @@ async function findStoredCluster(
         : cluster.replacement;
     if (current !== undefined && String(current) !== cluster.id)
       app.reporter.warn(
-        `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses its backups. ` +
+        `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses or offers its backups. ` +
           `To recover its configuration instead, pass --cluster-id ${current}.`,
       );
     if (cluster.driver === 'native')

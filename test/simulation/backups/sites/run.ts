@@ -66,7 +66,7 @@ async function pickConfiguration(estate: Estate): Promise<Destination> {
   return { name: NAME, clusterId: outdated.site.clusterId };
 }
 
-/** `init --from-repository`. An earlier configuration of production is good enough, because a restore follows it. */
+/** `init --from-repository`. An earlier configuration of production is good enough, because a restore offers its replacement. */
 async function recoverConfiguration({ world, bucket, production, former, isContested }: Estate) {
   const { clock } = world.process('init');
   const found = await listClusters(new SetBackups({ repository: bucket.open(), clock, writtenBy: 'init' }));
