@@ -85,11 +85,14 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     { unknowns: rebuilt.unknowns, ...planExtraSteps(rebuilt, observation) },
     observation.handover,
   );
-  // No consent can override a contradiction.
+  const isUnchanged = newEtcd === undefined && registers.every(({ action }) => action === 'keep');
+  // No consent can override a contradiction, and a plan that writes nothing guesses nothing.
   const risks =
     verdict === 'contradiction'
       ? []
-      : consentNeeded(rebuilt, extras.unknowns, { observation, newEtcd, isChecked });
+      : consentNeeded(rebuilt, extras.unknowns, { observation, newEtcd, isChecked }).filter(
+          ({ kind }) => !isUnchanged || kind !== 'accept-unproven',
+        );
   const inputs = [
     ...rebuilt.problems.flatMap(({ input }) => input ?? []),
     ...(newEtcd === undefined ? [] : listMissingCopies(newEtcd)),

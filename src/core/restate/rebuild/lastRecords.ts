@@ -106,24 +106,24 @@ export function doubtOlderDisks(
   };
 }
 
-/** Once their only holder has been taken back as well, the disks agree again, and only the rebuild remembers the records. */
+/** Once their only holder is gone or has been taken back, only the unfinished rebuild remembers the last records. */
 export function doubtVanished(
   logId: number,
   answers: Answers,
   { seenTails = [] }: SetEvidence,
+  isEveryDiskSeen: boolean,
 ): Problem | undefined {
-  const vanished = seenTails.find(({ logletId, tail }) => {
+  for (const { logletId, tail } of seenTails) {
     const id = logletNamed(logletId);
-    return splitLogletId(id).logId === logId && listReaching(answers.get(id) ?? [], tail).length === 0;
-  });
-  return (
-    vanished && {
-      weighs: 'unproven',
-      message:
-        `Loglet ${vanished.logletId} had more records when this rebuild began, so a disk was replaced since then. ` +
-        'Put it back if you have it. Otherwise the log may LOSE acknowledged work.',
-    }
-  );
+    const reached = (answers.get(id) ?? []).map(({ copy }) => copy.localTail).reduce(largest, 1n);
+    if (splitLogletId(id).logId !== logId || reached >= tail) continue;
+    const message =
+      `When this rebuild began, loglet ${logletId} had ${plural(Number(tail - reached), 'further record')}. ` +
+      'Bring back the disk that had them. Otherwise the log may LOSE acknowledged work.';
+    // The consent for an unreachable node covers its records.
+    return { weighs: 'unproven', message, ...(!isEveryDiskSeen && { consentFor: [] }) };
+  }
+  return undefined;
 }
 
 /** Finds the end of the last records that are known to have been acknowledged, and have not been trimmed. */

@@ -107,14 +107,16 @@ function rebuildLogs(
   const isEveryDiskSeen = shape.nodeset.every((id) => answering.has(id));
   const marked = logs.map((log) => {
     const own = answers.get(log.logId) ?? new Map();
-    const vanished = isEveryDiskSeen ? doubtVanished(log.logId, own, evidence) : undefined;
+    const vanished = doubtVanished(log.logId, own, evidence, isEveryDiskSeen);
     return withProblem(withRecordsToCopy(log, own, evidence, witnesses), vanished);
   });
   const doubts = [
     doubtUnreachable(evidence, witnesses, { shape, areChainsInUse }),
     doubtOlderDisks(marked, answers, evidence, witnesses),
   ];
-  return marked.map((log) => doubts.reduce(withProblem, log));
+  const usesLogServers = ({ segments }: RebuiltLog) =>
+    segments.some(({ segment }) => segment.kind !== 'other');
+  return marked.map((log) => (usesLogServers(log) ? doubts.reduce(withProblem, log) : log));
 }
 
 /** These nodes wait for a metadata store, or have joined only the placeholders of a rebuild. */

@@ -3,7 +3,7 @@ import { inflect, listed } from '../../text.ts';
 import { membersOf, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, nodeName, type Problem, toServerId } from '../values.ts';
 import type { LogletShape } from './rebuiltLog.ts';
-import { listEmptiedNodes, nodeIdAt, type SetEvidence } from './setEvidence.ts';
+import { listBlankNodes, listEmptiedNodes, nodeIdAt, type SetEvidence } from './setEvidence.ts';
 
 /** The log-servers on whose answers a rebuild depends. */
 export interface Witnesses {
@@ -27,7 +27,7 @@ export function doubtUnreachable(
   { shape, areChainsInUse }: { readonly shape: LogletShape; readonly areChainsInUse: boolean },
 ): Problem | undefined {
   // Without a write quorum that answers, each log reports the unreachable nodes itself.
-  if (!isWriteQuorum(shape, nodes, [...answering])) return undefined;
+  if (!isWriteQuorum(shape, nodes, [...answering])) return reportBlank(evidence, nodes);
   const silent = shape.nodeset.filter((id) => !answering.has(id));
   const unlisted = areChainsInUse ? [] : listUnlisted(evidence, nodes);
   const missing = [...silent.map((id) => nameWithId(nodes, id)), ...unlisted];
@@ -52,6 +52,13 @@ export function doubtUnreachable(
         'If the disk of another node was put back from a snapshot, continuing may LOSE acknowledged work.',
         true,
       );
+}
+
+function reportBlank(evidence: SetEvidence, nodes: readonly ClusterNode[]): Problem | undefined {
+  const names = listBlankNodes(nodes, evidence).map(({ name }) => name);
+  if (names.length === 0) return undefined;
+  const message = `There is no record on ${listed(names)}. Restate stops a node that has lost its disk as soon as it joins.`;
+  return { weighs: 'unproven', message, consentFor: [] };
 }
 
 function doubtEmptied(

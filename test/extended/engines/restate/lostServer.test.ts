@@ -65,7 +65,7 @@ test('the chains are rebuilt despite a lost log-server, an empty segment and a l
   expect(unknown.code).toBe(4);
   expect(unknown.stderr).toContain(`The node id of ${lost}`);
 
-  const accepted = [...sandbox.state.logs, 'cluster'].flatMap((what) => ['--accept-unproven', what]);
+  const accepted = [...sandbox.state.logs, lost, 'cluster'].flatMap((what) => ['--accept-unproven', what]);
   const known = [...rebuild, '--node', `${lost}=${ids.get(lost)}`, ...accepted];
   const plan = await sandbox.cli.json<Plan>(3, ...known);
   // A log-server persists the last reported tail only every ten seconds, so timing decides whether the ends

@@ -59,9 +59,9 @@ test('on a healthy cluster the guide proposes no playbook, and recovery playbook
   }
 });
 
-test('`sandbox load` ignores a flag for native logs and warns about it', async () => {
-  const { stderr } = await sandbox.cli.must(0, 'sandbox', 'load', '--entries', '1', '--size', '5');
-  expect(stderr).toContain('Ignoring --size');
+test('`sandbox load` refuses a flag for native logs', async () => {
+  const { stderr } = await sandbox.cli.must(2, 'sandbox', 'load', '--entries', '1', '--size', '5');
+  expect(stderr).toContain('--size');
 });
 
 test('the guide proposes restate-log-stuck for a sealed log, and that playbook recovers it', async () => {

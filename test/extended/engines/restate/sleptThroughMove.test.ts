@@ -59,9 +59,14 @@ test('no node panics when a survivor missed a partition move and writes a confli
   });
   await cli.must(0, 'sandbox', 'start', third);
   await sandbox.answers(2);
-  // Whether the end of the first loglet is proven depends on which tail the third node knew.
-  const { code, stderr } = await cli.run(['rebuild-metastore', '--accept-unproven', '0', '--apply', '--yes']);
-  expect([0, 3], stderr).toContain(code);
+  const { code, stderr } = await cli.run([
+    'rebuild-metastore',
+    '--accept-unproven',
+    'all',
+    '--apply',
+    '--yes',
+  ]);
+  expect(code, stderr).toBe(3);
   expectContinued(await sandbox.chains(), truth);
   expect(await sandbox.panics()).toEqual([]);
   await cli.must(0, 'sandbox', 'start', follower);

@@ -50,6 +50,10 @@ test('a rebuild that goes on after its only current disk was taken back too reme
   const given = { sets: [BACKUP], observed: JOINED, stored: storedOn('open 9/9', 'open 9/9', 'open 9/9') };
   const judge = (tail: bigint) => rebuilt({ ...given, seenTails: [{ logletId: '0_0', tail }] }).verdict;
   expect([judge(9n), judge(10n)]).toEqual(['proven', 'unproven']);
+  const stored = storedOn('open 9/9', 'open 9/9');
+  expect(rebuilt({ ...given, stored, seenTails: [{ logletId: '0_0', tail: 12n }] }).says).toContain(
+    '3 further records',
+  );
 });
 
 describe('older disks make every log unproven, if', () => {

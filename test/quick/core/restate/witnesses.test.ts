@@ -65,3 +65,8 @@ test('a node with an empty disk proves as little as an unreachable one', () => {
   stored.set('http://n2/', [copy(0, 0, 'open 9/9')]);
   expect(rebuilt({ sets: [BACKUP], stored }).logs[0].problems).toMatchObject([{ consentFor: ['N3'] }]);
 });
+
+test('a plan says so if the only reachable node is empty', () => {
+  const stored = new Map([['http://n1/', [copy(0, 0, 'open 1/1')]]]);
+  expect(rebuilt({ sets: [BACKUP], stored }).says).toContain('no record on n1');
+});

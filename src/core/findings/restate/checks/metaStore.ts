@@ -61,7 +61,7 @@ const metaStoreStale: Check<RestateState> = ({ outdated }) =>
 export function reportUnfinishedRebuild(): Finding {
   const message =
     'A rebuild has not yet written the chains and the partitions, so the cluster takes no calls. ' +
-    'No record is lost. If the rebuild has stopped, run it again. ' +
+    'No record was deleted. If the rebuild has stopped, run it again. ' +
     'An interrupted `empty-nodes` leaves the same state, and can be resumed or repeated.';
   return { code: 'METASTORE_STALE', message, next: REBUILD };
 }
