@@ -3,7 +3,7 @@ import { logId, type ServerId } from '../../../core/ids.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
-import type { RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuild/rebuiltLog.ts';
+import type { LogletSpan, RebuiltLog, RebuiltSegment } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, formatReplication, NODES, toServerId } from '../../../core/restate/values.ts';
@@ -121,11 +121,16 @@ export function describeLog(log: RebuiltLog, registers: readonly PlannedRegister
     ...(log.archived && { archived: describeArchived(log.archived) }),
     ...(log.fillers && { fillers: { logletId: logletName(log.fillers.logletId), count: log.fillers.count } }),
     ...(log.undecided && { undecided: log.undecided.loglets.map(logletName) }),
-    ...(log.toCopy && { toCopy: { ...log.toCopy, logletId: logletName(log.toCopy.logletId) } }),
+    ...(log.toCopy && { toCopy: nameSpan(log.toCopy) }),
+    ...(log.earlierToCopy && { earlierToCopy: log.earlierToCopy.map(nameSpan) }),
     problems: log.problems.map(({ message }) => message),
     wouldSettle: distinctSets(log.problems.flatMap(({ wouldSettle }) => (wouldSettle ?? []) as ServerId[][])),
     orphans: [],
   };
+}
+
+function nameSpan(span: LogletSpan): NonNullable<RestateLogPlan['toCopy']> {
+  return { ...span, logletId: logletName(span.logletId) };
 }
 
 function describeArchived({
@@ -133,7 +138,7 @@ function describeArchived({
   surviving,
   ...span
 }: NonNullable<RebuiltLog['archived']>): NonNullable<RestateLogPlan['archived']> {
-  const named = surviving.map((one) => ({ ...one, logletId: logletName(one.logletId) }));
+  const named = surviving.map(nameSpan);
   return { ...span, logletId: logletName(logletId), ...(named.length > 0 && { surviving: named }) };
 }
 

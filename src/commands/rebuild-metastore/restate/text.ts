@@ -242,7 +242,7 @@ function describeVerdict(plan: RegistersPlan): string[] {
       `ATTENTION: The logs continue without the records on ${names(silent)}. If another disk was empty or an older copy, ` +
         'acknowledged work is missing.',
     older.length > 0 &&
-      `ATTENTION: The logs continue on the older disks of ${names(older)}. Any work that only their current disks had is missing.`,
+      `ATTENTION: Acknowledged records were missing on ${names(older)}. Any work that no reachable disk had is lost.`,
     guessed.length > 0 &&
       `ATTENTION: Ends of segments were guessed in ${logsText(guessed)}. ${RISK_OF_WRONG_END}`,
   );

@@ -1,4 +1,4 @@
-import { ascending, largest } from '../../compare.ts';
+import { ascending, largest, smallest } from '../../compare.ts';
 import { isWithin } from '../../evidence.ts';
 import { inflect, listed, plural } from '../../text.ts';
 import { fMajority, logletName, logletNamed, membersOf, splitLogletId } from '../logs/loglets.ts';
@@ -26,16 +26,11 @@ export function withRecordsToCopy(
   const last = log.segments.at(-1)?.segment;
   if (last === undefined || !isReplicated(last) || isLedByRunning(last, evidence, witnesses)) return log;
   const emptied = listEmptiedNodes(witnesses.nodes, evidence).map(({ id }) => id);
-  const given = (answers.get(last.logletId) ?? []).filter(
-    ({ nodeId }) => last.nodeset.includes(nodeId) && !emptied.includes(nodeId),
-  );
-  const tails = given.map(({ copy }) => copy.localTail).sort(ascending);
-  const to = tails.at(-1);
-  const safe = tails.findLast((tail) => isWriteQuorum(last, witnesses.nodes, listReaching(given, tail)));
-  if (to === undefined || safe === undefined) return log;
-  const from = given.map(({ copy }) => copy.trimPoint + 1n).reduce(largest, safe);
-  if (from >= to) return log;
-  const marked = { ...log, toCopy: { logletId: last.logletId, from, to } };
+  const given = listAnswers(last, answers).filter(({ nodeId }) => !emptied.includes(nodeId));
+  const toCopy = findThinTail(last, given, witnesses);
+  if (toCopy === undefined) return log;
+  const { from, to } = toCopy;
+  const marked = { ...log, toCopy };
   const joined = new Set(evidence.observed.map(({ ident }) => ident?.node?.id));
   if (given.every(({ nodeId }) => joined.has(nodeId))) return marked;
   const holders = listReaching(given, to).map((id) => nodeName(witnesses.nodes, id));
@@ -47,6 +42,39 @@ export function withRecordsToCopy(
       'If the disk of another node was put back from a snapshot, that may LOSE acknowledged work.',
     isPending: true,
   });
+}
+
+/** Older disks may lack whole loglets, which a seal without the other nodes would then find empty. */
+export function withEarlierRecordsToCopy(
+  log: RebuiltLog,
+  answers: Answers,
+  witnesses: Witnesses,
+): RebuiltLog {
+  const earlierToCopy = log.segments.flatMap(({ segment, end }) => {
+    if (!isReplicated(segment) || end === undefined) return [];
+    const thin = findThinTail(segment, listAnswers(segment, answers), witnesses);
+    const tail = end - segment.base + 1n;
+    return thin !== undefined && thin.from < tail ? { ...thin, to: smallest(thin.to, tail) } : [];
+  });
+  return earlierToCopy.length === 0 ? log : { ...log, earlierToCopy };
+}
+
+function listAnswers({ logletId, nodeset }: Loglet, answers: Answers): LogletAnswer[] {
+  return (answers.get(logletId) ?? []).filter(({ nodeId }) => nodeset.includes(nodeId));
+}
+
+/** Finds the records beyond the highest tail that a write quorum has reached. */
+function findThinTail(
+  loglet: Loglet,
+  given: readonly LogletAnswer[],
+  { nodes }: Witnesses,
+): LogletSpan | undefined {
+  const tails = given.map(({ copy }) => copy.localTail).sort(ascending);
+  const to = tails.at(-1);
+  const safe = tails.findLast((tail) => isWriteQuorum(loglet, nodes, listReaching(given, tail)));
+  if (to === undefined || safe === undefined) return undefined;
+  const from = given.map(({ copy }) => copy.trimPoint + 1n).reduce(largest, safe);
+  return from < to ? { logletId: loglet.logletId, from, to } : undefined;
 }
 
 /** Whether the end of the loglet does not depend on the nodes that the rebuild lets in. */
@@ -82,25 +110,27 @@ export function doubtOlderDisks(
   evidence: SetEvidence,
   { nodes, resting }: Witnesses,
 ): Problem | undefined {
+  // An empty disk may have had the records, and is a doubt of its own.
+  const blank = listBlankNodes(nodes, evidence).map(({ id }) => id);
   const behind = logs.flatMap((log) => {
     const own = answers.get(log.logId) ?? new Map<bigint, LogletAnswer[]>();
     const { loglet, tail } = findAcknowledged(log, own, evidence) ?? {};
     if (loglet === undefined || tail === undefined) return [];
     // The tail of a running node keeps growing, so it cannot be compared with another node's answer.
     const reaching = listReaching(own.get(loglet.logletId) ?? [], tail);
-    const short = loglet.nodeset.filter((id) => resting.has(id) && !reaching.includes(id));
+    const short = loglet.nodeset.filter(
+      (id) => resting.has(id) && !reaching.includes(id) && !blank.includes(id),
+    );
     const others = loglet.nodeset.filter((id) => !short.includes(id));
     return isWriteQuorum(loglet, nodes, others) ? [] : short;
   });
   const older = [...new Set(behind)].sort((a, b) => a - b);
-  // `compareWithBackups` judges a write quorum of empty disks.
-  const blank = listBlankNodes(nodes, evidence).map(({ id }) => id);
-  if (older.every((id) => blank.includes(id))) return undefined;
+  if (older.length === 0) return undefined;
   return {
     weighs: 'unproven',
     message:
       `Acknowledged records are missing on ${listed(older.map((id) => nameWithId(nodes, id)))}, ` +
-      'so at least one disk was replaced, or is an older copy. Put the current disks back if you have them. ' +
+      'so at least one disk is an older copy, or the configuration lacks a log-server. Bring back the current disks or that node if you can. ' +
       'Otherwise any log may LOSE the work that only those disks had, and a partition stops at a record that no node has.',
     consentFor: older.map(toServerId),
   };

@@ -11,7 +11,12 @@ import {
   type Problem,
   type Segment,
 } from '../values.ts';
-import { doubtOlderDisks, doubtVanished, withRecordsToCopy } from './lastRecords.ts';
+import {
+  doubtOlderDisks,
+  doubtVanished,
+  withEarlierRecordsToCopy,
+  withRecordsToCopy,
+} from './lastRecords.ts';
 import { rebuildLog } from './rebuildLog.ts';
 import { type LogletAnswer, type LogletShape, type RebuiltLog, withProblem } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
@@ -110,13 +115,15 @@ function rebuildLogs(
     const vanished = doubtVanished(log.logId, own, evidence, isEveryDiskSeen);
     return withProblem(withRecordsToCopy(log, own, evidence, witnesses), vanished);
   });
-  const doubts = [
-    doubtUnreachable(evidence, witnesses, { shape, areChainsInUse }),
-    doubtOlderDisks(marked, answers, evidence, witnesses),
-  ];
+  const older = doubtOlderDisks(marked, answers, evidence, witnesses);
+  const doubts = [doubtUnreachable(evidence, witnesses, { shape, areChainsInUse }), older];
   const usesLogServers = ({ segments }: RebuiltLog) =>
     segments.some(({ segment }) => segment.kind !== 'other');
-  return marked.map((log) => (usesLogServers(log) ? doubts.reduce(withProblem, log) : log));
+  return marked
+    .map((log) =>
+      older ? withEarlierRecordsToCopy(log, answers.get(log.logId) ?? new Map(), witnesses) : log,
+    )
+    .map((log) => (usesLogServers(log) ? doubts.reduce(withProblem, log) : log));
 }
 
 /** These nodes wait for a metadata store, or have joined only the placeholders of a rebuild. */

@@ -29,6 +29,8 @@ const segmentSchema = z.strictObject({
   evidence: z.array(z.string()),
 });
 
+const logletSpanSchema = z.strictObject({ logletId: z.string(), ...spanSchema.shape });
+
 export const restateLogSchema = z.strictObject({
   logId: logIdSchema,
   verdict: verdictSchema,
@@ -55,7 +57,7 @@ export const restateLogSchema = z.strictObject({
       logletId: z.string(),
       history: z.number().int(),
       ...spanSchema.shape,
-      surviving: z.array(z.strictObject({ logletId: z.string(), ...spanSchema.shape })).exactOptional(),
+      surviving: z.array(logletSpanSchema).exactOptional(),
     })
     .exactOptional(),
   /**
@@ -66,7 +68,9 @@ export const restateLogSchema = z.strictObject({
   /** The loglets whose start or end is a guess, because the evidence does not decide it. */
   undecided: z.array(z.string()).min(1).exactOptional(),
   /** The last records, as offsets, if too few nodes have them. They are copied while no partition runs. */
-  toCopy: z.strictObject({ logletId: z.string(), ...spanSchema.shape }).exactOptional(),
+  toCopy: logletSpanSchema.exactOptional(),
+  /** The records of earlier segments that older disks lack. They are copied along with any last records. */
+  earlierToCopy: z.array(logletSpanSchema).exactOptional(),
   problems: z.array(z.string()),
   wouldSettle: z.array(z.array(serverIdSchema)),
   orphans: z.array(z.never()),

@@ -112,6 +112,8 @@ export interface RebuiltLog {
   readonly fillers?: { readonly logletId: bigint; readonly count: bigint };
   /** The last records, if too few nodes have them; see `lastRecords.ts`. */
   readonly toCopy?: LogletSpan;
+  /** The same for earlier segments, if disks are older copies. */
+  readonly earlierToCopy?: readonly LogletSpan[];
   /** `problem` is also among the log's problems. */
   readonly undecided?: UndecidedEnds & { readonly problem: Problem };
   /** How many segments the register did not have. */

@@ -17,7 +17,7 @@ const RECORDS_AT_A_TIME = 256n;
 export async function copyLastRecords(input: SavedSet): Promise<void> {
   const { plan, cluster } = input;
   const { chains } = await loadSaved(input);
-  const spans = plan.logs.flatMap(({ toCopy }) => toCopy ?? []);
+  const spans = plan.logs.flatMap(({ earlierToCopy = [], toCopy }) => earlierToCopy.concat(toCopy ?? []));
   await TaskPool.each(spans, LOGS_AT_A_TIME, async ({ logletId: name, ...span }) => {
     const logletId = logletNamed(name);
     const loglet = chains && listLoglets(chains).find((one) => one.logletId === logletId);

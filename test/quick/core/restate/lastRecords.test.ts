@@ -56,6 +56,11 @@ test('a rebuild that goes on after its only current disk was taken back too reme
   );
 });
 
+test('a node that lags is not called older if an empty disk may have had the records', () => {
+  const stored = storedOn('open 300/298', 'open 1/1', 'open 90/88');
+  expect(listOlder(rebuilt({ sets: [BACKUP], stored }))).toEqual([['N2']]);
+});
+
 describe('older disks make every log unproven, if', () => {
   const twoLogs = (first) => [
     found('backup', 'backup B', {
@@ -90,6 +95,8 @@ describe('older disks make every log unproven, if', () => {
 
   test('a register ends the loglet after them', () => {
     expect(judge({ stored, sets: twoLogs([segment(0, 0, 1n), segment(0, 1, 200n)]) })).toEqual(BOTH);
+    const { logs } = rebuilt({ stored, sets: twoLogs([segment(0, 0, 1n), segment(0, 1, 200n)]) });
+    expect(logs[0].earlierToCopy).toEqual([{ logletId: 0n, from: 90n, to: 200n }]);
   });
 
   test('the partition has run a call that only one node has', () => {
