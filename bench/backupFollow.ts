@@ -150,7 +150,17 @@ class Follower {
   }
 
   static async start({ defer }: Setting, cluster: BenchCluster, seen: Seen): Promise<Follower> {
-    const args = [BIN, 'backup', '--follow', '--json', '--config', cluster.config, '--assess-every', '0'];
+    const args = [
+      BIN,
+      'backup',
+      '--follow',
+      '--no-data',
+      '--json',
+      '--config',
+      cluster.config,
+      '--assess-every',
+      '0',
+    ];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const follower = new Follower(child);
     defer(() => follower.kill());

@@ -57,11 +57,11 @@ async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes
   const storage = inBucket(s3);
   const config = ['--config', await configureRepository(cluster, storage, 'encrypted')];
   // This creates the repository, as `restic init` does.
-  await vlogDr(['backup', ...config]);
+  await vlogDr(['backup', '--no-data', ...config]);
   const restic = await initRestic(setting, s3, 'restic');
 
   say(`${name}: backing up`);
-  const backup = await measureCost(() => vlogDr(['backup', '--data', ...config]), await cluster.listPids());
+  const backup = await measureCost(() => vlogDr(['backup', ...config]), await cluster.listPids());
   const resticBackup = await measureCost(() => restic('backup', original));
   const [stored, resticStored] = [await measureStored(s3, 'encrypted'), await measureStored(s3, 'restic')];
 

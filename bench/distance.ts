@@ -84,8 +84,8 @@ function measureFounding(setting: Setting, logs: number, runs: FarRun[]): Promis
       lines.push(...describe(what, run, most));
     };
     await site.append(20);
+    await measure(GOAL.inSeries.backup, 'backup --no-data');
     await measure(GOAL.inSeries.backup, 'backup');
-    await measure(GOAL.inSeries.backup, 'backup --data');
     await site.append(20);
     await measure(GOAL.inSeries.backup, 'restore-point create');
     await site.sandbox('lose-metastore');

@@ -40,7 +40,7 @@ interface Load extends Window {
   readonly acknowledged: readonly { readonly logId: LogId; readonly position: bigint; readonly at: number }[];
 }
 
-/** Measures `backup --follow --data` on a native cluster with three LogServers and an S3 server. */
+/** Measures `backup --follow` on a native cluster with three LogServers and an S3 server. */
 export const nativeArchive: Benchmark = {
   name: 'native-archive',
   async run(setting) {

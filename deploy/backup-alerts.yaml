@@ -86,7 +86,7 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: Something deletes or damages objects in the repository. Older backups may be lost.
-          action: Run `vlog-dr doctor` to check the lifecycle rules, and `vlog-dr backups verify --data` to see what is left.
+          action: Run `vlog-dr doctor` to check the lifecycle rules, and `vlog-dr backups verify` to see what is left.
       - alert: VlogDrBackupsUnchecked
         expr: vlog_dr_verify_age_seconds > 3 * vlog_dr_verify_interval_seconds
         for: 15m

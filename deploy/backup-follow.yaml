@@ -24,7 +24,6 @@ spec:
           args:
             - backup
             - --follow
-            - --data
             - --metrics-port=9464
             - --metrics-host=0.0.0.0
             - --json

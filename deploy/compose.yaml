@@ -17,7 +17,7 @@ x-vlog-dr: &vlog-dr
 services:
   follow:
     <<: *vlog-dr
-    command: [backup, --follow, --data, --metrics-port=9464, --metrics-host=0.0.0.0, --json]
+    command: [backup, --follow, --metrics-port=9464, --metrics-host=0.0.0.0, --json]
     # A mount of a single file would keep showing the old file after an editor has replaced it.
     volumes: [".:/etc/vlog-dr:ro", "state:/var/lib/vlog-dr"]
     restart: unless-stopped

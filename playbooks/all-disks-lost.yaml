@@ -83,7 +83,7 @@ steps:
     title: Back up the new configuration and the chains
     when: { answer: { disks: restore } }
     why: After another loss, `init --from-repository` must find the cluster's new id.
-    command: backup
+    command: backup --no-data
     exits: [0]
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
@@ -107,4 +107,4 @@ afterwards:
   - when: { not: { finding: CLUSTER_LOST } }
     text: >-
       A running follower that reads this configuration file switches to the restored cluster by itself. Otherwise start one with
-      `vlog-dr backup --follow --data`.
+      `vlog-dr backup --follow`.

@@ -79,4 +79,4 @@ steps:
 afterwards:
   - Give your clients the new configuration. The old one points to the lost servers.
   - Restore any state that applications keep outside the logs, from copies that are no newer than the restored moment.
-  - Archive the new cluster with `vlog-dr backup --follow --data`.
+  - Archive the new cluster with `vlog-dr backup --follow`.

@@ -37,7 +37,7 @@ steps:
     why: >-
       A damaged or forged snapshot must not be used as evidence. The rebuild skips such snapshots, and this read-only check
       shows in advance how many are usable.
-    command: backups verify
+    command: backups verify --no-data
     exits: [0, 3, 4, 5]
     ifItFails: Nothing was changed. The rebuild can use the LogServers even if the backups are unusable.
     undo: There is nothing to undo, because this step only reads.
@@ -141,7 +141,7 @@ steps:
     title: Back up the new metadata
     when: { finding: [BACKUP_BEHIND, BACKUP_MISSING] }
     why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
-    command: backup
+    command: backup --no-data
     exits: [0]
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.

@@ -121,7 +121,7 @@ steps:
     title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
     why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
-    command: backup
+    command: backup --no-data
     exits: [0]
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.

@@ -48,7 +48,7 @@ steps:
     title: Back up the chains
     when: { finding: BACKUP_BEHIND }
     why: The follower may have been reading the outdated cluster.
-    command: backup
+    command: backup --no-data
     exits: [0]
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.

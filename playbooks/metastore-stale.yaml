@@ -27,7 +27,7 @@ steps:
     why: >-
       Outdated snapshots do no harm. A snapshot is evidence of the loglets installed up to its version, and never of where
       the log ends. The rebuild skips damaged snapshots. This step only reads.
-    command: backups verify
+    command: backups verify --no-data
     exits: [0, 3, 4, 5]
     ifItFails: Nothing was changed. The rebuild can use the LogServers even if the backups are unusable.
     undo: There is nothing to undo, because this step only reads.
@@ -86,7 +86,7 @@ steps:
     title: Back up the new metadata
     when: { finding: [BACKUP_BEHIND, BACKUP_MISSING], backup: some }
     why: The repository may be as outdated as the register was. A later recovery will need the new chains.
-    command: backup
+    command: backup --no-data
     exits: [0]
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.

@@ -61,7 +61,7 @@ steps:
     why: >-
       This checks the digests and links of all snapshots, looks for missing versions, and compares the newest snapshot with
       the MetaStore.
-    command: backups verify
+    command: backups verify --no-data
     exits: [0, 3, 4]
     ifItFails: Nothing was changed.
     undo: There is nothing to undo, because this step only reads.
@@ -107,7 +107,7 @@ steps:
     phase: recovery
     title: Write new snapshots of all logs
     why: The newest version of each chain is written if it is missing.
-    command: backup
+    command: backup --no-data
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.
   - do: run
@@ -129,13 +129,22 @@ steps:
     phase: reconstitution
     title: Check the snapshots again
     why: This confirms that the new snapshots can be read.
-    command: backups verify
+    command: backups verify --no-data
     exits: [0, 3, 4]
     ifItFails: Nothing was changed. The output lists the damaged snapshots.
     undo: There is nothing to undo, because this step only reads.
+  - do: run
+    id: entries
+    phase: reconstitution
+    title: Write the entries to the new repository
+    when: { answer: { fate: gone } }
+    why: Until the new repository has the entries, a total loss would cost all of them.
+    command: backup
+    exits: [0]
+    ifItFails: The logs work, and their chains are backed up. Run `vlog-dr backup` again, or start the follower.
+    undo: There is nothing to undo, because this step only adds backups.
 afterwards:
   - when: { finding: SNAPSHOT_BROKEN }
     text: A snapshot is still damaged. Reconfigure its log to store a new version of the chain.
   - If the repository has a new address, put it into the configuration of the follower and of every client.
-  - If you also back up entries, run `vlog-dr backup --data` to write them to the new repository.
   - Run `vlog-dr backups test-restore` once a month, or use the playbook test-restore.

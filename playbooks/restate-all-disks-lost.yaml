@@ -116,11 +116,11 @@ steps:
     title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
     why: The restore point has given every log a new segment. A later recovery will need that version of the metadata.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
-  - Set `cluster.fingerprint` in the configurations on your other machines, and make sure that `vlog-dr backup --follow --data` runs.
+  - Set `cluster.fingerprint` in the configurations on your other machines, and make sure that `vlog-dr backup --follow` runs.
   - Inform callers that their work after the restored moment is lost. Calls with an idempotency key can safely be repeated.
   - If the result lists producers, rewind each to its offset before you start it again.
   - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.

@@ -187,11 +187,11 @@ steps:
     title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
     why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
   - Find out what deleted the metadata, and why all nodes were restarted at once. Keep auto-provision off.
   - >-
-    Run `vlog-dr backup --follow --data` from now on. It also saves your deployments, rules and features, so that a
+    Run `vlog-dr backup --follow` from now on. It also saves your deployments, rules and features, so that a
     rebuild can put all of them back into the store.

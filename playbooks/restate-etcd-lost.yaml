@@ -183,7 +183,7 @@ steps:
     title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
     why: The repository has only the metadata from before this recovery. A later recovery will need the new version.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
 afterwards:

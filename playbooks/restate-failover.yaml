@@ -52,7 +52,7 @@ steps:
     undo: A promotion cannot be undone. To move back, make the old nodes a standby and switch over.
 afterwards:
   - Send your clients to the new cluster, and keep the old nodes stopped.
-  - Start `vlog-dr backup --follow --data` with this configuration, and with keys that can write to the repository.
+  - Start `vlog-dr backup --follow` with this configuration, and with keys that can write to the repository.
   - Inform callers that their work after the stated moment is lost. Calls with an idempotency key can safely be repeated.
   - If the result lists producers, rewind each to its offset before you start it again.
   - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.

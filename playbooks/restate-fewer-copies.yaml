@@ -60,6 +60,6 @@ steps:
     title: Back up the metadata
     when: { finding: BACKUP_BEHIND }
     why: A later recovery needs a backup that includes the new nodes.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.

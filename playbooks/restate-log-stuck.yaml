@@ -96,7 +96,7 @@ steps:
     title: Back up the chain
     when: { finding: BACKUP_BEHIND }
     why: The chain in the repository lacks the new segment.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
 afterwards:

@@ -139,7 +139,7 @@ steps:
     title: Back up the metadata
     when: { finding: BACKUP_BEHIND }
     why: The metadata in the repository still lists the lost nodes. A later recovery will need the new version.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
 afterwards:

@@ -176,12 +176,12 @@ steps:
     title: Back up the new metadata
     when: { finding: BACKUP_BEHIND }
     why: A later recovery will need the current version of the metadata.
-    command: backup
+    command: backup --no-data
     ifItFails: The cluster works. Until a backup is written, a later recovery has less evidence.
     undo: There is nothing to undo, because this step only adds a backup.
 afterwards:
   - Never start a lost node with its old directory. Give its replacement an empty one, and then run `vlog-dr repair --apply`.
-  - Start `vlog-dr backup --follow --data`. After a restore, set `cluster.fingerprint` in the configurations on your other machines.
+  - Start `vlog-dr backup --follow`. After a restore, set `cluster.fingerprint` in the configurations on your other machines.
   - Inform callers that the last moments of their work are lost. Calls with an idempotency key can safely be repeated.
   - If the result lists producers, rewind each to its offset before you start it again.
   - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.

@@ -9,7 +9,7 @@ appliesWhen:
   finding: ENTRIES_ONLY_IN_REPOSITORY
   not: { finding: [FORK, CONTRADICTION] }
 now: >-
-  No backed-up entry can be read from the servers. The repository holds the chains, and the entries that `backup --data` has saved. The
+  No backed-up entry can be read from the servers. The repository holds the chains, and the entries that `backup` has saved. The
   cluster keeps its id, and each log continues after its last backed-up entry. Unlike a restore point, those ends are not one
   consistent moment.
 doNot:
@@ -104,4 +104,4 @@ afterwards:
   - Inform the owners of the data where each log ends. Entries that were appended after its last backup are lost.
   - when: { finding: SEGMENT_ONLY_IN_REPOSITORY }
     text: Keep the repository. It holds the only copy of some entries until `vlog-dr repair --apply` has succeeded.
-  - Keep `vlog-dr backup --follow --data` running, so that all logs can be restored to one moment.
+  - Keep `vlog-dr backup --follow` running, so that all logs can be restored to one moment.

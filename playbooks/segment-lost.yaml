@@ -187,4 +187,4 @@ afterwards:
   - >-
     A backup of the entries (`restore`), or an old disk whose server has not been retired, can still bring the positions
     back later.
-  - Keep `vlog-dr backup --follow --data` running, so that the repository has the entries if another segment is lost.
+  - Keep `vlog-dr backup --follow` running, so that the repository has the entries if another segment is lost.

@@ -7,41 +7,39 @@ drivers: [native]
 minutes: { least: 1, most: 30 }
 appliesWhen: { backup: some, metaStore: [ok, degraded] }
 now: >-
-  The cluster is not changed. The newest snapshots are restored into a temporary MetaStore, and compared with the live
-  cluster.
+  The cluster is not changed. The newest backup is restored into a temporary cluster, and compared with the live one.
 doNot:
   - command: testing a restore on the live MetaStore
     because: an old register hides the log's newest entries. Use the temporary MetaStore instead.
   - command: only checking that backups exist
-    because: only a restore shows that a snapshot is usable.
+    because: only a restore shows that a backup is usable.
 steps:
   - do: run
     id: sound
     phase: activation
-    title: Check every snapshot
+    title: Check every backup
     why: >-
-      This checks the digests and links of all snapshots, looks for missing versions, and compares the newest snapshot with
-      the MetaStore.
+      This reads the backed-up entries and all snapshots, checks their digests and links, looks for missing versions, and
+      compares the newest snapshot with the MetaStore.
     command: backups verify
     exits: [0, 3]
-    ifItFails: Nothing was changed. The output lists the damaged snapshots. Continue with the playbook repository-lost.
+    ifItFails: Nothing was changed. The output lists the damaged objects. Continue with the playbook repository-lost.
     undo: There is nothing to undo, because this step only reads.
   - do: run
     id: restore
     phase: recovery
-    title: Restore the newest snapshots into a temporary MetaStore
+    title: Restore the newest backup into a temporary cluster
     why: >-
-      Each snapshot is restored, read back, and compared with the live register and the LogServers. A real recovery would
-      take at least as long as this step.
+      Every entry is restored and read back. A real recovery would take at least as long as this step.
     command: backups test-restore
-    exits: [0, 3]
-    ifItFails: Nothing was changed. The backups could not be restored. Continue with the playbook repository-lost.
-    undo: There is nothing to undo. The temporary MetaStore is deleted.
+    exits: [0]
+    ifItFails: Nothing was changed. The backups could not be restored. Run `vlog-dr backup`, and test again.
+    undo: There is nothing to undo. The temporary cluster is deleted.
   - do: run
     id: read
     phase: reconstitution
     title: Read the entries on the LogServers
-    why: Snapshots contain only the chains. The entries are on the LogServers, and a bad disk is only found by reading it.
+    why: A bad disk of a LogServer is only found by reading it.
     command: verify
     exits: [0, 3]
     ifItFails: Nothing was changed. The output lists the affected positions and servers.

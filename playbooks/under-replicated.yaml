@@ -60,7 +60,7 @@ steps:
     title: Back up the metadata
     when: { finding: BACKUP_BEHIND }
     why: A later recovery will need the newest chains.
-    command: backup
+    command: backup --no-data
     exits: [0]
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.

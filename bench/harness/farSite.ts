@@ -50,7 +50,7 @@ export class FarSite {
     const addresses = (await readFile(cluster.config, 'utf8')).match(/http:\/\/127\.0\.0\.1:\d+/g) ?? [];
     const machine = await FarMachine.start(setting, s3.repository.endpoint, addresses);
     const site = new FarSite(setting, [cluster, s3, machine, config]);
-    await site.near('backup');
+    await site.near('backup', '--no-data');
     for (let index = 1; index <= logs; index += 1) site.#entries.set(logId(String(index)), []);
     await site.#withEachLog((log, _, { cluster: { clusterId } }) => log.create({ clusterId }));
     return site;
@@ -103,7 +103,7 @@ export class FarSite {
     { rate, forMs }: { rate: number; forMs: number },
   ): Promise<number> {
     const stop = new AbortController();
-    const args = ['backup', '--follow', '--data', '--config', this.#config];
+    const args = ['backup', '--follow', '--config', this.#config];
     const following = this.#machine.run(distance, args, { mayFail: true, signal: stop.signal });
     const hasMoment = () => this.#s3.store.page('', '', Infinity).some((key) => readMomentTime(key) > 0);
     try {

@@ -23,7 +23,7 @@ export interface NativeFollower {
 const SETTLE_MS = 3_000;
 const PATIENCE_MS = 180_000;
 
-/** Starts `backup --follow --data` with a trace of its requests. */
+/** Starts `backup --follow` with a trace of its requests. */
 export async function startNativeFollower(
   { defer, quick }: Setting,
   cluster: Pick<BenchCluster, 'dir' | 'config'>,
@@ -32,15 +32,7 @@ export async function startNativeFollower(
   const [port] = await freePorts(1);
   const env = { ...process.env, REQUEST_TRACE: join(cluster.dir, 'trace.json') };
   const tracer = `--import=${pathToFileURL(join(ROOT, 'bench', 'harness', 'traceRequests.mjs'))}`;
-  const args = [
-    'backup',
-    '--follow',
-    '--data',
-    '--config',
-    cluster.config,
-    `--metrics-port=${port}`,
-    ...flags,
-  ];
+  const args = ['backup', '--follow', '--config', cluster.config, `--metrics-port=${port}`, ...flags];
   const child = spawn(process.execPath, [tracer, BIN, ...args], { env, stdio: 'ignore' });
   const ended = once(child, 'exit');
   defer(async () => child.kill('SIGKILL') && (await ended));

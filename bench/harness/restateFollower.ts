@@ -12,7 +12,7 @@ const SAMPLE_MS = 67;
 
 /** The command of each follower, and the metrics that show when it has caught up. */
 const KINDS = {
-  backup: { command: ['backup', '--follow', '--data'], ready: { backed_up: 1 }, lag: 'archive_lag_seconds' },
+  backup: { command: ['backup', '--follow'], ready: { backed_up: 1 }, lag: 'archive_lag_seconds' },
   standby: {
     command: ['standby', 'follow'],
     ready: { standby_ready: 1, standby_unapplied_records: 0 },
@@ -20,7 +20,7 @@ const KINDS = {
   },
 };
 
-/** A running `backup --follow --data` or `standby follow`. */
+/** A running `backup --follow` or `standby follow`. */
 export class RestateFollower {
   readonly #child: ChildProcess;
   readonly #metrics: string;

@@ -129,7 +129,7 @@ export const ERROR_CATALOGUE = {
   E_BAD_DATA: {
     title: 'Log data in the repository is damaged',
     exit: EXIT.refused,
-    hint: '`vlog-dr backups verify --data` reads all of it and names what is damaged.',
+    hint: '`vlog-dr backups verify` reads all of it and names what is damaged.',
   },
   E_NO_INSTANT: {
     title: 'The logs could not all be paused at the same moment',

@@ -18,7 +18,7 @@ const DIGEST = '[0-9a-f]{64}';
 const NUMBERS = '\\d[\\d-]*';
 const VERSION = `${LOG}/\\d+-${ULID}/\\d+`;
 
-const PERIOD = `${ULID}(?:\\.open|\\.stopped|-${NUMBERS}\\.index)`;
+const PERIOD = `${ULID}(?:\\.open|\\.single|\\.stopped|-${NUMBERS}\\.index)`;
 const CHECK_OR_RETENTION = '(?:checks/[a-z-]+|retention)/\\d+\\.json';
 
 const NATIVE_DATA = anyOf(

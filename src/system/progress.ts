@@ -1,5 +1,5 @@
 import { MIB } from '../core/quantities.ts';
-import { plural } from '../core/text.ts';
+import { durationText, plural } from '../core/text.ts';
 import type { Clock, Reporter } from './ports.ts';
 
 const UPDATE_MS = 1_000;
@@ -9,15 +9,19 @@ export function bytesText(bytes: number): string {
   return bytes < 1024 * MIB ? `${(bytes / MIB).toFixed(1)} MiB` : `${(bytes / (1024 * MIB)).toFixed(2)} GiB`;
 }
 
+export function timeLeftText(ms: number): string {
+  return `about ${durationText(Math.ceil(Math.max(0, ms) / 1_000) * 1_000)} left`;
+}
+
 interface Work {
   readonly title: string;
   readonly total: number;
-  readonly unit: 'bytes' | 'records';
+  readonly unit: 'bytes' | 'records' | 'objects';
 }
 
 /**
- * Runs `work` as a stage that shows the amount done and the rate. `work` reports each amount that it
- * completes.
+ * Runs `work` as a stage that shows the amount done, the rate and the time left. `work` reports each amount
+ * that it completes.
  */
 export async function withProgress<T>(
   { reporter, clock }: { readonly reporter: Pick<Reporter, 'stage'>; readonly clock: Clock },
@@ -25,8 +29,8 @@ export async function withProgress<T>(
   work: (advance: (amount: number) => void) => Promise<T>,
 ): Promise<T> {
   const stage = reporter.stage(title);
-  const format =
-    unit === 'bytes' ? bytesText : (count: number): string => plural(Math.round(count), 'record');
+  const noun = unit === 'records' ? 'record' : 'object';
+  const format = unit === 'bytes' ? bytesText : (count: number): string => plural(Math.round(count), noun);
   const startedAt = clock.now();
   let [done, shownAt] = [0, startedAt];
   const rate = (): string => `${format((1_000 * done) / Math.max(1, clock.now() - startedAt))}/s`;
@@ -35,7 +39,8 @@ export async function withProgress<T>(
       done += amount;
       if (clock.now() - shownAt < UPDATE_MS) return;
       shownAt = clock.now();
-      stage.update(`${format(done)} of ${format(total)}, ${rate()}`);
+      const left = done === 0 ? '' : `, ${timeLeftText(((shownAt - startedAt) * (total - done)) / done)}`;
+      stage.update(`${format(done)} of ${format(total)}, ${rate()}${left}`);
     });
     stage.done(`${format(done)}, ${rate()}`);
     return result;

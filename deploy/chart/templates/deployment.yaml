@@ -5,8 +5,8 @@
 {{- if $test.interval }}{{ fail "testRestore does not apply to a standby" }}{{ end }}
 {{- $args = concat (list "standby" "follow" (printf "--trim-every=%v" .Values.standby.trimEvery)) (slice $args 2) }}
 {{- $resources = .Values.standby.resources }}
-{{- else if .Values.data }}
-{{- $args = append $args "--data" }}
+{{- else if not .Values.data }}
+{{- $args = append $args "--no-data" }}
 {{- end }}
 {{- if $test.interval }}{{ $args = append $args (printf "--test-restore=%v" $test.interval) }}{{ end }}
 {{- if $test.check }}

@@ -1,7 +1,12 @@
 import { grouped } from '../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../core/findings/assessment.ts';
 import { ACCESS_CODES } from '../../core/findings/finding.ts';
-import { isBackupUnknown, listSilentMembers, nameServerState } from '../../core/findings/stateNames.ts';
+import {
+  isBackupUnknown,
+  isOnlyMetadataSaved,
+  listSilentMembers,
+  nameServerState,
+} from '../../core/findings/stateNames.ts';
 import { isEnsemble } from '../../core/native/logletKinds.ts';
 import { describeRates } from '../../core/restate/restore/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
@@ -119,9 +124,10 @@ function backupText(assessment: Assessment): string {
   const age = backup.ageSeconds === null ? '' : `, ${ageText(backup.ageSeconds)} old`;
   if (findings.some(({ code }) => code === 'ARCHIVE_MISSING' || code === 'CLUSTER_REPLACED'))
     return `Backup      WARN  version ${backup.lastVersion}${age}; new records are not archived`;
-  const word = backup.behind === 0 || backup.behind === null ? 'OK' : 'WARN';
   const behind = backup.behind === null || backup.behind === 0 ? '' : `, ${backup.behind} behind`;
-  return `Backup      ${word.padEnd(4)}  version ${backup.lastVersion}${behind}${age}`;
+  if (isOnlyMetadataSaved(assessment))
+    return `Backup      WARN  only the metadata: version ${backup.lastVersion}${behind}${age}`;
+  return `Backup      ${behind === '' ? 'OK  ' : 'WARN'}  version ${backup.lastVersion}${behind}${age}`;
 }
 
 function pointText({ restorePoint }: Assessment): string[] {
@@ -157,7 +163,10 @@ function archiveText({ archive, findings }: Assessment): string[] {
   return folded(`${range}${more}${checked}`, `Archive     ${isOk ? 'OK  ' : 'WARN'}  `);
 }
 
-function totalLossText({ ifAllLost, logs, archive, restorePoint }: Assessment): string[] {
+function totalLossText(assessment: Assessment): string[] {
+  const { ifAllLost, logs, archive, restorePoint, cluster } = assessment;
+  if (cluster.engine === 'restate' && !isBackupUnknown(assessment) && isOnlyMetadataSaved(assessment))
+    return folded('would cost all state and every call. `vlog-dr backup` saves them', 'Total loss  WARN  ');
   if (ifAllLost === undefined) return [];
   const { restorableAt, lostEntries, unknownLogs, newer } = ifAllLost;
   const entries = `${unknownLogs ? 'at least ' : ''}${plural(Number(lostEntries), 'entry')}`;
@@ -166,13 +175,15 @@ function totalLossText({ ifAllLost, logs, archive, restorePoint }: Assessment): 
     restorableAt !== null
       ? `${entries}: a restore returns to ${momentText(restorableAt)}`
       : logs.some(({ data }) => data !== null)
-        ? `${entries}${logs.length > 1 ? "; the logs' backups have no common moment" : ''}`
+        ? `${entries}, with the playbook restore-in-place: the backups have no moment for \`restore --to\``
         : `every entry (${lostEntries} now): ${hasDamagedBackup ? 'no backup is intact' : 'none is backed up'}`;
   const unknown = unknownLogs ? `. The end of ${logsText(unknownLogs)} is unknown` : '';
   const alternative =
     newer && newer.lostEntries < lostEntries
       ? `. With --accept-loss for ${logsText(newer.incomplete)}, the incomplete moment of ${momentText(newer.at)} would save ${lostEntries - newer.lostEntries} of those entries`
       : '';
+  if (isOnlyMetadataSaved(assessment))
+    return folded(`would cost ${cost}${unknown}. \`vlog-dr backup\` saves them`, 'Total loss  WARN  ');
   return folded(`would cost ${cost}${unknown}${alternative}`, 'Total loss  INFO  ');
 }
 

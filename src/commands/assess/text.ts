@@ -145,7 +145,7 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (next?.because === 'RESTORED_ELSEWHERE' && cluster.engine === 'restate')
     return (
       `\`${next.command}\` shows both clusters. Stop the cluster that is not production, and its follower. ` +
-      'If this one is production, then run `vlog-dr backup --data`, and wait for the time that the finding names.'
+      'If this one is production, then run `vlog-dr backup`, and wait for the time that the finding names.'
     );
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))
     return 'finish the switchover, with the configuration of the standby.';
@@ -217,7 +217,7 @@ function withoutCommand({ logServers, findings }: Assessment): string {
   const worst = findings.find(({ severity }) => severity !== 'info');
   if (worst?.code === 'ARCHIVE_DAMAGED')
     return (
-      'start the follower with --data if it is not running, and let it upload the entries again. If the ' +
+      'start the follower if it is not running, and let it upload the entries again. If the ' +
       'LogServers no longer have them, put the object back from an earlier version or a replica of the bucket.'
     );
   if (silent === undefined) return adviseRemedy(findings);

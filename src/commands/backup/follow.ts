@@ -73,7 +73,7 @@ function parseRequest(options: Options<'backup'>, hasCheck: boolean): FollowRequ
   if (pointsEveryMs === undefined && keepPoints !== undefined)
     throw usageError('--keep-points requires --restore-points.');
   if (pointsEveryMs === undefined && keepPointsForMs !== undefined && !hasData)
-    throw usageError('--retention requires --restore-points or --data.');
+    throw usageError('With --no-data, --retention requires --restore-points.');
   return {
     options: omitUndefined({
       checkMs: options.duration('checkEvery', { bare: SECOND_MS }),

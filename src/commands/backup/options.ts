@@ -1,21 +1,26 @@
 export const backup = [
   {
     path: 'backup',
-    summary: 'save every chain to the repository, once or continuously',
+    summary: 'save the chains and the entries, once or continuously',
     description:
-      "Writes a snapshot of each log's chain. With --data, it also saves the entries. " +
-      'With --follow, it keeps running and saves every new version.',
-    examples: ['vlog-dr backup --data', 'vlog-dr backup --follow --data --metrics-port 9464'],
+      "Saves each log's chain first, and then its entries, so that `restore --to latest` can bring them back. " +
+      'With --follow, it keeps running and saves every change.',
+    examples: ['vlog-dr backup', 'vlog-dr backup --follow --metrics-port 9464'],
     options: [
-      ['--log <LOG>', 'back up only this log; may be repeated', 'repeat', 'native'],
-      ['--data', 'also back up the committed entries; --follow archives them continuously'],
-      ['--stop-following', 'with --data: record that the follower was stopped permanently'],
+      [
+        '--log <LOG>',
+        'back up only this log, without a moment of all logs; may be repeated',
+        'repeat',
+        'native',
+      ],
+      ['--no-data', 'save only the chains; a total loss then costs every entry'],
+      ['--stop-following', 'record that the follower was stopped permanently'],
       [
         '--as-production',
         'first record that this cluster is the one in use, and that restores which replaced it were rehearsals',
         'native',
       ],
-      ['--follow', 'keep running, and save every version of every chain'],
+      ['--follow', 'keep running, and save every entry and every version of every chain'],
       ['--check-every <SECONDS>', 'how often to poll the registers (default: 1)'],
       [
         '--assess-every <SECONDS>',
@@ -30,7 +35,7 @@ export const backup = [
       ['--keep-points <N>', 'keep the newest N unnamed restore points (default: as stored, else 100)'],
       [
         '--retention <TIME>',
-        'keep all restore points and archived moments younger than this (default: as stored, else 1d)',
+        'keep all restore points and archived moments younger than this (default: as stored, else 7d)',
       ],
       [
         '--verify-every <TIME>',
@@ -46,6 +51,7 @@ export const backup = [
         'a shell command that must succeed on the data of each test restore',
       ],
     ],
+    hiddenOptions: [['--data', 'the default']],
     endsItself: true,
     optionGroups: [
       [

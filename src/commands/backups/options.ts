@@ -28,16 +28,17 @@ export const backups = [
   },
   {
     path: 'backups verify',
-    summary: 'check the snapshots for damage and missing versions',
+    summary: 'read all backups, and check them for damage',
     description:
-      'Checks the digest of every snapshot and the links between them, ' +
-      'and compares the newest snapshot with the MetaStore. On Restate, it checks the register sets, ' +
+      'Reads the backed-up entries and every snapshot, checks their digests and the links between them, ' +
+      'and compares the newest snapshot with the MetaStore. On Restate, it reads the register sets, ' +
       'bases and archived records, and shows the time ranges that are intact. ' +
       'It includes the backups from before a restore. ' +
       'It records the damage that it finds, and deletes nothing.',
-    examples: ['vlog-dr backups verify --data'],
+    examples: ['vlog-dr backups verify'],
+    hiddenOptions: [['--data', 'the default']],
     options: [
-      ['--data', 'also read the backed-up entries, and check their digests'],
+      ['--no-data', 'read only the metadata, which does not show whether the entries can be restored'],
       ['--log <LOG>', 'check only this log; may be repeated', 'repeat', 'native'],
     ],
     load: async () => (await import('./verify.ts')).backupsVerifyCommand,
@@ -45,18 +46,22 @@ export const backups = [
   {
     path: 'backups test-restore',
     args: '[ID...]',
-    summary: 'restore backups into a temporary MetaStore, and compare them with the cluster',
+    summary: 'restore the newest backup on this machine, and read it back',
     description:
-      'Restores the newest snapshot of each log, or the named snapshots, ' +
-      'and compares the result with the live registers and loglets. ' +
-      'With --point, it restores a whole restore point into a temporary cluster and reads every entry. ' +
-      'For Restate, it restores the latest moment, or the one that --point names, ' +
-      'into a temporary node that never calls a deployment. The live cluster is not changed.',
-    examples: ['vlog-dr backups test-restore', 'vlog-dr backups test-restore --point latest'],
+      'Restores the latest moment or restore point into a temporary cluster, reads every entry, and compares ' +
+      'the result with the live logs. For Restate, it uses a temporary node that never calls a deployment. ' +
+      'It stores the result in the repository for `assess`. With the ids of chain snapshots, it restores only ' +
+      'those chains. The live cluster is not changed.',
+    examples: ['vlog-dr backups test-restore', 'vlog-dr backups test-restore --point before-upgrade'],
     options: [
       ['--point <POINT>', 'restore this restore point or moment instead: a name, an id, a time or `latest`'],
       ['--check <COMMAND>', 'a shell command that must succeed on the restored data'],
-      ['--record', 'test the newest backup, and store the result in the repository for `assess`'],
+      [
+        '--no-data',
+        'restore only the newest chains, and compare them with the live registers and loglets',
+        'native',
+      ],
+      ['--record', 'fail if the result cannot be stored in the repository'],
     ],
     hiddenOptions: [['--scheduled-every <TIME>', 'the interval of the follower that runs this test']],
     load: async () => (await import('./testRestore.ts')).backupsTestRestoreCommand,

@@ -133,8 +133,11 @@ export async function testRestorePoint(
   const startedAt = clock.now();
   const observed = await observePoint(into, { point, resolver });
   const problems = findPointObstacles(observed);
+  const sizes = observed.logs.map(({ log: { logId, from, end }, bytes }) => ({ logId, from, end, bytes }));
   if (problems.length === 0 && point.logs.length > 0) {
-    await refillLogs({ cluster: into, resolver, point }, point.logs, ({ logId }, refill) => refill(logId));
+    await refillLogs({ cluster: into, resolver, point, sizes }, point.logs, ({ logId }, refill) =>
+      refill(logId),
+    );
     // The gaps that the point carries are reported as notes.
     const found = (await verify(into)).problems.filter(({ weighs }) => weighs !== 'note');
     problems.push(...found.map(({ message }) => message));
@@ -145,7 +148,7 @@ export async function testRestorePoint(
     point: { id: point.id, at: point.at, ...(point.name !== undefined && { name: point.name }) },
     startedAt,
     durationMs: clock.now() - startedAt,
-    logs: observed.logs.map(({ log: { logId, from, end }, bytes }) => ({ logId, from, end, bytes })),
+    logs: sizes,
     problems,
   };
 }

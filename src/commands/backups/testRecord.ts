@@ -37,6 +37,13 @@ export async function runCheck(
   return ok ? [] : [`The check command ended with ${status}${lastLine === '' ? '.' : `: ${lastLine}`}`];
 }
 
+interface Recording {
+  readonly hasCheck: boolean;
+  readonly everyMs: number | undefined;
+  /** Otherwise the test also works with read-only access to the repository. */
+  readonly mustStore: boolean;
+}
+
 /**
  * Runs a test, and stores its outcome in the repository. An error counts as a failed test, but an interrupt
  * does not.
@@ -44,13 +51,12 @@ export async function runCheck(
 export async function recordTest(
   app: App,
   connection: AnyConnection,
-  { hasCheck, everyMs }: { readonly hasCheck: boolean; readonly everyMs: number | undefined },
+  { hasCheck, everyMs, mustStore }: Recording,
   test: () => Promise<TestOutcome>,
 ): Promise<ExitCode> {
   const { clock } = app;
-  const results = openTestRestores(openPoints(connection).repository, await identify(connection));
   const startedAt = clock.now();
-  const store = async ({ problems, restoredAt }: Omit<TestOutcome, 'exit'>): Promise<void> => {
+  const write = async ({ problems, restoredAt }: Omit<TestOutcome, 'exit'>): Promise<void> => {
     app.signal.throwIfAborted();
     const result = {
       ok: problems.length === 0,
@@ -60,10 +66,16 @@ export async function recordTest(
       problems: problems.slice(0, MOST_PROBLEMS),
       ...omitUndefined({ restoredAt, everyMs }),
     };
+    const results = openTestRestores(openPoints(connection).repository, await identify(connection));
     const stored = withEarlierFailure(result, await results.newest());
     if (result.ok && !stored.ok) app.reporter.warn(stored.problems.join(' '));
     await results.add(stored, clock.now());
   };
+  const store = (outcome: Omit<TestOutcome, 'exit'>): Promise<void> =>
+    write(outcome).catch((error: unknown) => {
+      if (mustStore || app.signal.aborted || !isFailure(error)) throw error;
+      app.reporter.warn(`\`assess\` will not know of this test: ${error.message}`);
+    });
   const outcome = await test().catch(async (error: unknown) => {
     if (isFailure(error)) await store({ problems: [error.message] });
     throw error;

@@ -1,4 +1,5 @@
 import type { Command } from '../../cli/app.ts';
+import { nextCommand } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { truncateLines } from '../../core/text.ts';
@@ -16,20 +17,24 @@ import { recordTest, type TestOutcome } from './testRecord.ts';
 import { testRestate } from './testRestate.ts';
 
 /**
- * `backups test-restore [ID…]`: restores the newest snapshots, or the named ones, into a temporary MetaStore.
- * It exits with 0 if they match the live cluster, 3 if they are behind or cannot be checked, and 4 if the
- * live cluster contradicts them. With `--point POINT`, it restores all entries of a restore point instead.
+ * `backups test-restore [ID…]`: restores the newest moment or restore point, and reads every entry. With ids or
+ * `--no-data`, it restores only chain snapshots into a temporary MetaStore. That test exits with 0 if they match the
+ * live cluster, 3 if they are behind or cannot be checked, and 4 if the live cluster contradicts them.
  */
 export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = async (app, ids, options) => {
   const check = options.parsed('check', 'a shell command', (text) => text.trim() || undefined);
   const point = options.text('point');
-  const isRecorded = options.flag('record');
-  if (isRecorded && (ids.length > 0 || (point ?? 'latest') !== 'latest'))
-    throw usageError('--record tests the newest backup, so no other can be named.');
+  const readsData = options.flag('data') && ids.length === 0;
+  const isOfNewest = readsData && (point ?? 'latest') === 'latest';
+  if (options.flag('record') && !isOfNewest)
+    throw usageError('--record tests the newest backup and its data, so no other can be named.');
+  if (!options.flag('data')) options.refuse(['point', 'check'], 'cannot be combined with --no-data');
   const opened = await app.connectAny();
   const connection = opened.engine === 'restate' ? await followReplacements(opened) : opened;
   if (ids.length > 0 && connection.engine === 'restate')
     throw usageError('A Restate cluster is restored as a whole. Name the moment with --point.');
+  if (!readsData && connection.engine === 'restate')
+    throw usageError('A Restate cluster is restored as a whole, so --no-data does not apply.');
   if (ids.length > 0 && point !== undefined)
     throw usageError('Specify either snapshots or a restore point, not both.');
   if (ids.length > 0 && check !== undefined)
@@ -40,26 +45,34 @@ export const backupsTestRestoreCommand: Command<App, 'backups test-restore'> = a
       return await testRestate(app, connection, wanted, check);
     }
     const isOfPoint =
-      point !== undefined || check !== undefined || (isRecorded && (await hasEntries(connection)));
+      point !== undefined || check !== undefined || (readsData && (await hasCuts(connection)));
     if (isOfPoint) return await testPoint(app, connection, point ?? 'latest', check);
-    return await testSnapshots(app, connection, ids);
+    return await testSnapshots(app, connection, ids, readsData);
   };
-  if (!isRecorded) return (await test()).exit;
-  const schedule = { hasCheck: check !== undefined, everyMs: options.duration('scheduledEvery') };
+  // The result of another test would replace the one that says whether the newest backup can be restored.
+  if (!isOfNewest) return (await test()).exit;
+  const schedule = {
+    hasCheck: check !== undefined,
+    everyMs: options.duration('scheduledEvery'),
+    mustStore: options.flag('record'),
+  };
   return await recordTest(app, connection, schedule, test);
 };
 
-async function hasEntries(connection: Connection): Promise<boolean> {
+async function hasCuts(connection: Connection): Promise<boolean> {
   const { archive } = requireRepository(connection);
   const points = await openPoints(connection).list(archive.clusterId);
   return points.length > 0 || newestFirst(await listPeriods(archive)).length > 0;
 }
 
-async function testSnapshots(app: App, connection: Connection, ids: readonly string[]) {
+async function testSnapshots(app: App, connection: Connection, ids: readonly string[], readsData: boolean) {
   const deps = { ...requireRepository(connection), logServers: connection.cluster.logServers };
   const into = await app.openThrowAwayMetaStore(connection.config);
-  const result = await testRestore({ deps, into, clock: app.clock }, ids);
-  app.out.result(result, () => toText(app, result));
+  const tested = await testRestore({ deps, into, clock: app.clock, readsData }, ids);
+  // Without a moment, a total loss cannot be undone with `restore --to`, however sound the chains are.
+  const result = readsData && tested.ok ? { ...tested, ok: false, verdict: 'attention' as const } : tested;
+  const next = readsData && result.verdict !== 'mismatch' ? nextCommand('backup') : undefined;
+  app.out.result(result, () => toText(app, result), next);
   const mismatches = result.logs.flatMap((log) => log.problems).filter(({ kind }) => kind === 'mismatch');
   const problems = result.logs.flatMap(({ logId, id }) =>
     id === null ? [`Log ${logId} has no snapshot.`] : [],
@@ -77,13 +90,13 @@ const EXITS: Readonly<Record<TestRestoreResult['verdict'], ExitCode>> = {
   mismatch: EXIT.refused,
 };
 
-function toText(app: App, { logs, durationMs, repository }: TestRestoreResult): string {
+function toText(app: App, { logs, durationMs, repository, isDataUnread }: TestRestoreResult): string {
   if (logs.length === 0)
     return `${repository} holds no snapshot of this cluster: there is nothing to restore.`;
   const rows = logs.map((log) => [
     log.logId,
     log.id ?? 'none',
-    log.restored ? 'yes' : 'NO',
+    log.restored ? 'the chain' : 'NO',
     log.register === 'behind' ? `${log.behind} behind` : log.register,
     `${log.confirmed} of ${log.segments}`,
     `${log.durationMs} ms`,
@@ -99,6 +112,10 @@ function toText(app: App, { logs, durationMs, repository }: TestRestoreResult): 
     app.out.table(head, rows),
     ...truncateLines(backedUp),
     ...problems,
-    `restored in ${(durationMs / 1000).toFixed(1)} s`,
+    `The chains were restored in ${(durationMs / 1000).toFixed(1)} s. ${
+      isDataUnread
+        ? 'The entries were NOT READ, so this does not show that they can be restored.'
+        : 'NO ENTRY WAS RESTORED, because the repository has no moment or restore point of this cluster.'
+    }`,
   ].join('\n');
 }

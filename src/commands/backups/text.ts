@@ -106,7 +106,7 @@ export function archiveText(
     const why = reason === 'gap' ? describeGaps(gaps) : 'A recovery or a restore changed the logs.';
     return [`New history at ${momentText(startedAt)}. ${why}`];
   });
-  const advice = branch === 'current' ? ' `vlog-dr backup --follow --data` creates one.' : '';
+  const advice = branch === 'current' ? ' `vlog-dr backup --follow` creates one.' : '';
   if (ranges.length === 0) ranges.push(`No time range is restorable.${advice}`);
   return [
     ...ranges,

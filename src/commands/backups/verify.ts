@@ -8,7 +8,11 @@ import { listOf, plural, truncateLines } from '../../core/text.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
 import { findUntrustedBackups, listEarlierClusters } from '../../engines/common/relatedClusters.ts';
 import { findSources } from '../../engines/native/backup/listBackups.ts';
-import { type ReadResults, verifyBackups } from '../../engines/native/backup/verifyBackups.ts';
+import {
+  type ReadResults,
+  verifyBackups,
+  verifyWithEntries,
+} from '../../engines/native/backup/verifyBackups.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
@@ -39,12 +43,17 @@ const REGISTER = {
   unknown: 'unreachable',
 } as const;
 
+const UNREAD =
+  'The data was NOT READ, so this does not show that it can be restored. Omit --no-data to read it.';
+const NO_ENTRIES = 'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries.';
+const NO_RECORDS = 'No record is archived. `vlog-dr backup` archives the records.';
+
 /** With more logs than this, logs in the same state share one line. */
 const MOST_ROWS = 20;
 
 /**
- * `backups verify`: checks the digests, the links between versions and missing versions, and compares the
- * newest snapshot with the register. With `--data`, it also checks the backed-up entries.
+ * `backups verify`: reads the backed-up entries, checks the digests, the links between versions and missing
+ * versions, and compares the newest snapshot with the register.
  */
 export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, _, options) => {
   const logs = options.list('log').map(logId);
@@ -53,10 +62,9 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const selected = logs.length > 0 && { logs };
   const archive = options.flag('data') ? requireRepository(connection).archive : undefined;
   const results: ReadResults = new Map();
-  const verified = await verifyBackups(requireRepository(connection), {
-    ...selected,
-    ...(archive && { archive, results }),
-  });
+  const verified = archive
+    ? await verifyWithEntries(app, requireRepository(connection), { ...selected, archive, results })
+    : await verifyBackups(requireRepository(connection), { ...selected });
   if (archive !== undefined) await reportDamage(connection.cluster, archive, results);
   const { repository } = requireRepository(connection).archive;
   const checkArchive = (clusterId: ClusterId, read: ReadResults) =>
@@ -69,8 +77,10 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const sources: NonNullable<BackupsVerifyResult['sources']> = [];
   for (const { clusterId, report, deps } of await findSources(connection)) {
     const read: ReadResults = new Map();
-    const data = archive && { archive: new LogArchive({ repository, clusterId }), results: read };
-    const source = await verifyBackups(deps, { ...selected, ...data, isSource: true });
+    const request = { ...selected, isSource: true, results: read };
+    const source = archive
+      ? await verifyWithEntries(app, deps, { ...request, archive: new LogArchive({ repository, clusterId }) })
+      : await verifyBackups(deps, request);
     await reportDamage(connection.cluster, { repository, clusterId }, read);
     sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
   }
@@ -93,10 +103,16 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
         : verdictText(app, { ...own, logs: result.logs }, options),
       ...(result.archive ? archiveText(result.archive, result === own ? 'current' : 'replaced') : []),
     ].join('\n');
-  const depth =
-    archive === undefined && own.archive && 'The entries were listed, not read. --data reads them.';
+  const hasEntries = own.archive !== undefined || own.logs.some(({ data }) => data?.objects);
+  const depth = archive === undefined ? UNREAD : own.logs.length > 0 && !hasEntries && NO_ENTRIES;
   app.out.result(
-    { ...own, ok, ...(sources.length > 0 && { sources }), ...(problems.length > 0 && { problems }) },
+    {
+      ...own,
+      ok,
+      ...(archive === undefined && { isDataUnread: true }),
+      ...(sources.length > 0 && { sources }),
+      ...(problems.length > 0 && { problems }),
+    },
     () =>
       listOf(
         sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
@@ -113,9 +129,10 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
       `${result.repository} holds no snapshot of this cluster. ` +
       'Run `vlog-dr backup` to back up every log.'
     );
-  const stateOf = ({ problems, newest }: LogVerdict) => {
+  const stateOf = ({ problems, newest, data }: LogVerdict) => {
     if (problems.length > 0) return plural(problems.length, 'problem');
-    return newest === null ? 'NO SNAPSHOT' : 'ok';
+    if (newest === null) return 'NO SNAPSHOT';
+    return data === undefined ? 'chain ok, entries not read' : 'ok';
   };
   const rows = result.logs.map((log) => [
     log.logId,
@@ -138,7 +155,7 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
     (log) => log.register !== 'unknown' && log.problems.some(({ kind }) => kind === 'data'),
   );
   const upload =
-    'Run `vlog-dr backup --data` to upload these entries again, if the LogServers still have them. ' +
+    'Run `vlog-dr backup` to upload these entries again, if the LogServers still have them. ' +
     'If a problem remains, put its object back from an earlier version or a replica of the bucket.';
   return listOf(...verdicts, ...truncateLines(problems), needed ? next : isDamaged && upload).join('\n');
 }
@@ -158,17 +175,24 @@ async function verifyRestate(
   const { backups } = deps;
   const branches: VerifiedBranch[] = [];
   for (const branch of await findBranches(deps, await findCurrentBranch(deps)))
-    branches.push(await verifyBranch(backups, branch, options.flag('data')));
+    branches.push(await verifyBranch(backups, branch, options.flag('data') ? app : undefined));
   if (options.flag('data')) for (const branch of branches) await recordChunkDamage(deps, branch);
   const registerSets = sumBy(branches, (branch) => branch.registerSets);
   const problems = branches.flatMap((branch) => branch.problems);
   const current = branches.find(({ state }) => state === 'current');
   const restate = { registerSets, restorable: current?.restorable ?? [], problems, branches };
   const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0;
-  const result: BackupsVerifyResult = { ok, repository: backups.repository.url, logs: [], restate };
-  const depth = !options.flag('data') && 'Snapshots and records were listed, not read. --data reads them.';
+  const result: BackupsVerifyResult = {
+    ok,
+    repository: backups.repository.url,
+    logs: [],
+    restate,
+    ...(!options.flag('data') && { isDataUnread: true }),
+  };
+  const hasRecords = branches.some((branch) => branch.restorable.length + branch.problems.length > 0);
+  const depth = options.flag('data') ? !hasRecords && NO_RECORDS : UNREAD;
   const describe = (branch: VerifiedBranch): string[] => [
-    `${plural(branch.registerSets, 'register set')}, ${plural(branch.problems.length, 'problem')}`,
+    `${plural(branch.registerSets, 'register set')}, ${plural(branch.problems.length, 'problem')}${options.flag('data') ? '' : '; snapshots and records not read'}`,
     ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),
   ];
   app.out.result(result, () => listOf(...branchesText(branches, describe), depth).join('\n'));

@@ -44,8 +44,7 @@ export const showCommand: Command<App, 'history show'> = async (app, [service = 
     throw new DrError('E_NOT_RESTORABLE', {
       message: 'The repository has no record archive of that time, so it has no history of single objects.',
       hint:
-        '`vlog-dr backup --follow --data` archives the records. ' +
-        '`history diff` also works with restore points.',
+        '`vlog-dr backup --follow` archives the records. ' + '`history diff` also works with restore points.',
     });
   const typed = toObjectId(key, options.text('scope'));
   const stage = app.reporter.stage('reading the archive');

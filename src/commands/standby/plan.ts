@@ -52,7 +52,7 @@ export const promoteKind: RestatePlanKind<PromotePlan> = {
     return {
       results: promoted,
       text: promotedText(plan, promoted, connection.config.file),
-      next: nextCommand('backup', '--follow', '--data'),
+      next: nextCommand('backup', '--follow'),
       exit: isServing && !isPaused && plan.producers === undefined ? EXIT.done : EXIT.attention,
     };
   },

@@ -43,7 +43,7 @@ export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'tes
     });
   if (testRestore === undefined) return found;
   const { ok, startedAt, ageSeconds, everyMs = Infinity, hasCheck, problems } = testRestore;
-  const next = nextCommand('backups test-restore', '--record');
+  const next = nextCommand('backups test-restore');
   const check = hasCheck
     ? ' Only a test with `--check` ends this finding. If you no longer use a check, pass `--check true`.'
     : '';
@@ -60,7 +60,7 @@ export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'tes
       message:
         `A test restore is due every ${durationText(everyMs)}, but the last one was at ` +
         `${momentText(startedAt)}. Check that the follower still runs with --test-restore. ` +
-        'A test that is recorded by hand ends this warning.',
+        'A test that is run by hand ends this warning.',
       next,
     });
   return found;

@@ -41,3 +41,12 @@ export function nameServerState({
 export function isBackupUnknown({ backup, findings }: Assessment): boolean {
   return backup.lastVersion === null && findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
 }
+
+/** Whether the repository holds metadata of the cluster, but nothing from which an entry could be restored. */
+export function isOnlyMetadataSaved(assessment: Assessment): boolean {
+  const { backup, archive, restorePoint, ifAllLost, logs, cluster } = assessment;
+  if (backup.lastVersion === null || archive !== undefined || restorePoint !== undefined) return false;
+  if (cluster.engine === 'restate') return logs.length > 0;
+  // A restored cluster returns to the moment of its source until it has one of its own.
+  return ifAllLost?.restorableAt === null && logs.every(({ data }) => data === null);
+}

@@ -75,7 +75,7 @@ async function observeMoments(
     ...omitUndefined({ olderCheckedAt: await findListedAt(archive) }),
     lagSeconds: secondsSince(period.lastAt, now),
   };
-  const common = { batched, isFollowed: !period.isStopped };
+  const common = { batched, isFollowed: period.isFollowed };
   const isListed = periods.some(({ id, batches }) => id === period.id && batches >= period.batches);
   // A follower notices the loss of its own marker, so its routine assessment need not look.
   const unmarked = isRoutine

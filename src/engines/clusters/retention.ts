@@ -26,7 +26,7 @@ import type { Limits } from '../common/follow/points.ts';
 import { describeArchive } from '../restate/archive/summary.ts';
 import { publishOrigins } from '../restate/moments/unlisted.ts';
 
-const DEFAULTS = { keepPoints: 100, keepPointsForMs: DAY_MS } as const;
+const DEFAULTS = { keepPoints: 100, keepPointsForMs: 7 * DAY_MS } as const;
 /**
  * How late a follower with the default retention may delete a backup: one interval between bases, and a
  * restart.
@@ -264,7 +264,7 @@ export async function choosePruneRetention(
     };
   if ((keepMs ?? 0) < (policy.keepPointsForMs ?? 0))
     reporter.warn(
-      `These options may delete backups that the follower's retention keeps (${describeRetention(policy)}).`,
+      `These options may delete backups that the stored retention keeps (${describeRetention(policy)}).`,
     );
   return {
     keep: keep ?? SNAPSHOTS_KEPT,

@@ -171,7 +171,7 @@ const archiveVerdictSchema = archiveReportSchema
   .omit({ histories: true })
   .extend({ registerSets: z.number() });
 
-/** How much `backups verify --data` read of a log's entries. */
+/** How much `backups verify` read of a log's entries. */
 const dataVerdictSchema = z.object({
   manifests: z.number(),
   objects: z.number(),
@@ -193,13 +193,15 @@ const clusterVerdictSchema = z.object({
        */
       register: z.enum(['same', 'behind', 'lost', 'backwards', 'differs', 'unknown']),
       problems: z.array(historyProblemSchema),
-      /** With `--data`. */
+      /** Absent with `--no-data`. */
       data: dataVerdictSchema.exactOptional(),
     }),
   ),
 });
 
 export const backupsVerifyResultSchema = clusterVerdictSchema.extend({
+  /** Present with `--no-data`. Then `ok` does not say whether the entries can be restored. */
+  isDataUnread: z.literal(true).exactOptional(),
   /** Native only, and only if entries were archived. */
   archive: archiveReportSchema.exactOptional(),
   /** Native only: damaged restore points and origins, and the backups of related clusters that no trusted key has signed. */

@@ -29,7 +29,7 @@ export async function signedRepository(
 /** A stale key leaves every later object untrusted, and their names would bury the command's result. */
 const NAMED = 5;
 
-const FIND_DAMAGE = '`vlog-dr backups verify --data` lists the damaged objects.';
+const FIND_DAMAGE = '`vlog-dr backups verify` lists the damaged objects.';
 const COPY_IDENTITY =
   'Copy `recipients`, `identity` and the identity file from a machine that can read it. ' +
   '`vlog-dr backups verify` shows which objects are readable. ' +

@@ -56,7 +56,7 @@ async function checkArchive(archive: RecordArchive, now: number): Promise<Doctor
   const detail = `${range}, judging by a listing at ${momentText(now)}`;
   const [problem] = report.problems;
   if (problem === undefined) return [{ check, state: newest ? 'ok' : 'warning', detail }];
-  const advice = 'Run `vlog-dr backup --data` to replace the objects that the cluster can still supply.';
+  const advice = 'Run `vlog-dr backup` to replace the objects that the cluster can still supply.';
   return [(newest ? warned : failed)(check, `${detail}. ${describeProblem(problem)} ${advice}`)];
 }
 

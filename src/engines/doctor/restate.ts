@@ -209,7 +209,7 @@ async function checkBackups({
       return warned(
         check,
         `${backups.repository.url} holds no backup. If a follower is running, read its output. ` +
-          'Otherwise run `vlog-dr backup --follow --data`',
+          'Otherwise run `vlog-dr backup --follow`',
       );
     return passed(
       check,

@@ -49,7 +49,7 @@ export async function setRestate(
         callers.start();
         await callers.more(FIRST_PAYMENTS + scene.below(FIRST_PAYMENTS));
         // Back up before the reconfiguration, so that the backup lacks the last segments.
-        if (scenario.cluster.backup === 'stale') await operator.runner.run(['backup']);
+        if (scenario.cluster.backup === 'stale') await operator.runner.run(['backup', '--no-data']);
         const version = await reconfigureAll(scene, operator);
         await callers.more(FIRST_PAYMENTS);
         await settle(cluster, app.clock, app.signal);

@@ -59,7 +59,7 @@ export function watchDamage(repository: Repository): DamageWatch {
         if (first === undefined) return;
         reporter.warn(
           `${first} is damaged${others.length === 0 ? '' : ` (and ${plural(others.length, 'other object')})`}. ` +
-            '`vlog-dr backup --data` uploads the entries again if the LogServers still have them.',
+            '`vlog-dr backup` uploads the entries again if the LogServers still have them.',
         );
       });
     },

@@ -25,7 +25,7 @@ it.each([
   ['force-new-cluster --partitions x --check-entries 0', ['--partitions'], ['--check-entries']],
   ['verify --probe', ['--probe'], []],
   ['backup --follow --no-verify-after-upload', [], ['--no-verify-after-upload']],
-  ['backup --data', [], []],
+  ['backup', [], []],
 ])('`%s` warns of %j on a native cluster, and of %j on Restate', async (line, native, restate) => {
   expect(await listWarned('native', line)).toEqual(native);
   expect(await listWarned('restate', line)).toEqual(restate);

@@ -2,6 +2,8 @@ import { expect, test } from 'vitest';
 import { verifyBranch } from '../../../src/engines/restate/backup/branches.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import type { HistoryWriter } from '../../../src/repository/restate/records/historyWriter.ts';
+import { systemClock } from '../../../src/system/machine.ts';
+import { silentReporter } from '../../../src/system/ports.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
 import { SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { appendUpTo, emptyHistory, keysWith } from '../../support/restateRecords.ts';
@@ -81,7 +83,11 @@ test('verification fails if no moment is restorable, although every object is in
   const keys = (await keysWith(repository, '')).filter((key) => !key.includes('/batches/'));
   const report = { fingerprint: '7', state: 'current', restorePoints: 0 } as const;
   const verify = (sample: SampleArchive) =>
-    verifyBranch(sample.sets(), { fingerprint: 7n, report, problems: [] }, true);
+    verifyBranch(
+      sample.sets(),
+      { fingerprint: 7n, report, problems: [] },
+      { reporter: silentReporter, clock: systemClock },
+    );
   expect(await verify(await copyListed(repository, keys))).toMatchObject({
     restorable: [],
     problems: [{ problem: expect.stringContaining('no moment can be restored') }],

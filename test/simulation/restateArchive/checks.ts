@@ -15,7 +15,7 @@ export function drawMoment({ rng, truth }: World): number {
   return at + rng.pick([0, -1, 1, -50, 50, -2_000, 2_000]);
 }
 
-/** The ranges that `backups list` shows. Only `backups verify --data` notices damaged content. */
+/** The ranges that `backups list` shows. Only `backups verify` notices damaged content. */
 async function listRanges(world: World): Promise<RestorableRange[]> {
   const ranges: RestorableRange[] = [];
   for (const fingerprint of new Set(world.truth.lines.map((line) => line.fingerprint))) {

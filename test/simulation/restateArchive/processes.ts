@@ -24,7 +24,7 @@ export interface Follower extends Process {
   readonly follower: DataFollower;
 }
 
-/** Starts the shipped `backup --follow --data`. It runs until its process is killed. */
+/** Starts the shipped `backup --follow`. It runs until its process is killed. */
 export function startFollower(world: World, process: Process, objectiveMs?: number): Follower {
   const { connection, clock } = process;
   const emit = (event: FollowEvent): void => {
@@ -63,7 +63,7 @@ async function runCommand(world: World, process: Process, command: Promise<strin
   return `${process.clock.aheadMs} ms ahead, ${result ?? 'killed'}`;
 }
 
-/** `backup --data`. */
+/** `backup`. */
 export function backUpOnce(world: World, process: Process): Promise<string> {
   const backup = backupRecords(requireBackups(process.connection), { stopFollowing: false });
   return runCommand(

@@ -105,7 +105,7 @@ const ARGUMENTS: readonly (readonly [command: string, code: ErrorCode])[] = [
   ['verify --acked DIR/nope', 'E_USAGE'],
   ['verify --acked DIR/vlog-dr.yaml', 'E_USAGE'],
   ['backup', 'E_CONFIG'],
-  ['backup --data', 'E_CONFIG'],
+  ['backup', 'E_CONFIG'],
   ['restore 1', 'E_CONFIG'],
   ['backups list', 'E_CONFIG'],
   ['schema nope', 'E_USAGE'],

@@ -61,7 +61,7 @@ const STORY: readonly (readonly [name: string, line: string])[] = [
   ['log trim', 'log trim 1 --to 3'],
   ['log trim', 'log trim 1 --to 3 --apply --yes'],
   ['backup', 'backup'],
-  ['backup', 'backup --data'],
+  ['backup', 'backup'],
   ['backups list', 'backups list'],
   ['backups verify', 'backups verify'],
   ['backups prune', 'backups prune --keep 1'],

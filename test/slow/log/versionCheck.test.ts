@@ -116,7 +116,7 @@ describe('a LogServer from before 0.8.0', () => {
     'rebuild-metastore --from-loglets --into file:new --accept-loss all --old-metastore-destroyed --apply --yes',
     'log create 2',
     'log trim 1 --to 1 --apply --yes',
-    'backup --data',
+    'backup',
   ])('stops `%s`, which changes nothing', (command) =>
     expectRefusal(command, /LogServer s3 runs vlog-dr 0\.7\.0/),
   );

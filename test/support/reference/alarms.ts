@@ -64,7 +64,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'The follower [replaces it](../follower.md#replacing-lost-objects) if it can. Otherwise run `vlog-dr assess`.',
   olderBackupDamaged:
     'An object that only older backups need is missing or damaged. ' +
-    'It is reported once, and replaced if possible. Run `vlog-dr backups verify --data`.',
+    'It is reported once, and replaced if possible. Run `vlog-dr backups verify`.',
   verifyFailing:
     'Three consecutive checks of the repository failed, so it is unknown whether the backups can be restored. The follower keeps trying.',
   testRestoreFailing:

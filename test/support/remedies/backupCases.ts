@@ -9,7 +9,7 @@ const ALL = 's1 s2 s3';
 async function rollBack(lab: NativeLab): Promise<void> {
   const putBack = await lab.snapshotDisks(ALL);
   await lab.append();
-  await lab.must('backup --data');
+  await lab.must('backup');
   await putBack();
 }
 
@@ -44,7 +44,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
       const putBack = await lab.snapshotDisks(ALL);
       await lab.must('reconfigure 1 --apply');
       await lab.append();
-      await lab.must('backup --data');
+      await lab.must('backup');
       await putBack();
       await lab.must('sandbox lose-metastore --restore-copy');
     },
@@ -65,7 +65,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     cause: async (lab) => {
       await lab.must('restore-point create');
       for (const log of ['1', '2']) await lab.append(5, log);
-      await lab.must('backup --data');
+      await lab.must('backup');
       await loseEverything(lab);
     },
   },
@@ -91,7 +91,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     cause: async (lab) => {
       await lab.must('restore-point create');
       for (const log of ['1', '2']) await lab.append(5, log);
-      await lab.must('backup --data');
+      await lab.must('backup');
       await loseEverything(lab);
       await lab.must('restore --to latest --apply');
     },
@@ -111,7 +111,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     accident: 'all disks are lost after a backup of the entries',
     codes: ['ENTRIES_ONLY_IN_REPOSITORY'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       await loseEverything(lab);
     },
     consents: /accept-(loss|unproven)/,
@@ -174,7 +174,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
       await lab.must('reconfigure 1 --servers s3,s4 --apply');
       await lab.append();
       await lab.must('reconfigure 1 --servers s1,s2 --apply');
-      await lab.must('backup --data');
+      await lab.must('backup');
       await lab.replaceDisks('s3 s4');
       await lab.must('admit --all --apply');
       await lab.must('restore 1 --apply');

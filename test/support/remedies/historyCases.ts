@@ -96,7 +96,7 @@ export const HISTORY_CASES: readonly NativeCase[] = [
       await lab.append();
       const putBack = await lab.snapshotDisks('zk1 zk2 zk3');
       await lab.append();
-      await lab.must('backup --data');
+      await lab.must('backup');
       await putBack();
       await lab.untilReported('TAIL_WENT_BACK');
       await lab.append();

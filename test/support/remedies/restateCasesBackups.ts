@@ -12,7 +12,7 @@ const SETS = /\/sets\/.*\.json$/;
 async function archivePayments(lab: RestateLab): Promise<string> {
   const earlier = await lab.listObjects(BATCHES);
   await lab.pay();
-  await lab.must('backup --data');
+  await lab.must('backup');
   return (await lab.listObjects(BATCHES)).find((file) => !earlier.includes(file));
 }
 
@@ -51,7 +51,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     accident: 'a batch of records in the archive is deleted',
     codes: ['ARCHIVE_DAMAGED'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       const batch = await archivePayments(lab);
       await archivePayments(lab);
       await rm(batch);
@@ -69,7 +69,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     accident: 'a test restore fails because its temporary node cannot start',
     codes: ['TEST_RESTORE_FAILED'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       const env = { VLOG_DR_RESTATE_SERVER: '/bin/false' };
       await lab.sandbox.cli.run(['backups', 'test-restore', '--record'], { env });
     },
@@ -98,7 +98,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     accident: 'the follower that ran daily test restores was replaced three days ago',
     codes: ['TEST_RESTORE_OVERDUE'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       const { repository, fingerprint } = await lab.openRepository();
       const startedAt = Date.now() - 3 * DAY_MS;
       const result = { ok: true, startedAt, durationMs: 1, hasCheck: false, everyMs: DAY_MS, problems: [] };
@@ -109,7 +109,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     accident: 'the base of the archive is deleted',
     codes: ['ARCHIVE_WITHOUT_BASE'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       for (const file of await lab.listObjects(/\/bases\/.*\.json$/)) await rm(file);
     },
   },
@@ -117,7 +117,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     accident: 'the recovery time objective is shorter than any restore',
     codes: ['RESTORE_TOO_SLOW'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       await lab.east.configure({ recoveryTimeObjective: '1s' });
     },
     tasks: [[/raise `recoveryTimeObjective`/, (lab) => lab.east.configure({ recoveryTimeObjective: '1h' })]],
@@ -156,7 +156,7 @@ export const BACKUP_CASES: readonly RestateCase[] = [
     accident: 'the batch with the newest records of the archive is deleted',
     codes: ['ARCHIVE_DAMAGED'],
     cause: async (lab) => {
-      await lab.must('backup --data');
+      await lab.must('backup');
       await rm(await archivePayments(lab));
     },
   },

@@ -63,7 +63,7 @@ export const HISTORY_CASES: readonly RestateCase[] = [
     codes: ['RESTORED_ELSEWHERE'],
     cause: async (lab) => {
       const { cli, state } = lab.sandbox;
-      await lab.must('backup --data');
+      await lab.must('backup');
       await lab.must('sandbox kill n1');
       const site = new Site(await createSecondSite({ dir: cli.dir, state }, locateRehearsal(lab)));
       onTestFinished(() => site.cli.down());
@@ -72,10 +72,10 @@ export const HISTORY_CASES: readonly RestateCase[] = [
     },
     tasks: [
       [
-        /Stop the cluster that is not production.*`vlog-dr backup --data/,
+        /Stop the cluster that is not production.*`vlog-dr backup/,
         async (lab) => {
           await new CliSandbox(locateRehearsal(lab)).must(0, 'sandbox', 'kill', 'b1');
-          await lab.must('backup --data');
+          await lab.must('backup');
           await lab.skipWaitingPeriods();
         },
       ],

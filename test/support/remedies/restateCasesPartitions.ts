@@ -111,7 +111,7 @@ export const PARTITION_CASES: readonly RestateCase[] = [
       await lab.sandbox.stop('n1');
       await cp(directory, lab.file('image'), { recursive: true });
       await lab.start('n1');
-      await lab.must('backup --data');
+      await lab.must('backup');
       await lab.sandbox.stop('n1');
       await rm(lab.file('image', 'db'), { recursive: true });
       await rename(`${directory}/db`, lab.file('image', 'db'));

@@ -165,7 +165,7 @@ export class RestateLab implements RemedyLab {
   /** Archives every record, and then destroys all disks. Only work after the backup may be missing later. */
   async loseAllDisks(): Promise<void> {
     const at = Date.now();
-    await this.must('backup --data');
+    await this.must('backup');
     await this.must(`sandbox wipe ${this.sandbox.names.join(' ')}`);
     this.allowance = { restorePoint: { at, until: Date.now() } };
   }

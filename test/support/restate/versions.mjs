@@ -137,7 +137,7 @@ async function eachOn(version) {
       // These disasters can destroy in-flight jobs, so run a check first, which finishes the jobs. The drills
       // cover the loss of in-flight jobs.
       if (disaster.isBlind || disaster.wipe) await sandbox.check();
-      await sandbox.cli('backup');
+      await sandbox.cli('backup', '--no-data');
       if (disaster.wipe) await sandbox.cli('sandbox', 'wipe', ...disaster.wipe);
       else await sandbox.cli('sandbox', 'lose-metastore', ...disaster.lose);
       const needs = await recover(sandbox, { ...disaster, mayLose: disaster.wipe !== undefined });

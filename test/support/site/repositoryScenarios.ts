@@ -37,12 +37,12 @@ export const REPOSITORY_SCENARIOS: Scenario<NativeSite>[] = [
       await site.admin.run('systemctl stop vlog-dr-backup');
       await site.application.progress();
       const backedUp = site.application.acknowledged.map(({ text }) => text);
-      await site.earlier('vlog-dr backup --data');
+      await site.earlier('vlog-dr backup');
       await site.application.progress();
       await Promise.all([site.replaceDisks(...SERVERS), emptyMetaStore(site)]);
       await operator.recover({
         answers: [[/playbooks fit.*restore each log/, /restore each log/], DISKS_ARE_GONE],
-        chores: [[/Keep `vlog-dr backup --follow --data/, () => site.startFollower()]],
+        chores: [[/Keep `vlog-dr backup --follow/, () => site.startFollower()]],
         consents: /^(accept-loss payments|accept-unproven payments|old-metastore-destroyed)$/,
       });
       const missing = await site.application.listMissing();

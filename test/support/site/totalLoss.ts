@@ -129,7 +129,7 @@ export const LARGE_TOTAL_LOSS: Scenario<NativeSite> = {
       {},
       [0],
     );
-    await operator.type('vlog-dr backup --data', {}, [0]);
+    await operator.type('vlog-dr backup', {}, [0]);
     await application.pause();
     await site.untilArchived();
     await destroyCluster(site);

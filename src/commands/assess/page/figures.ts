@@ -3,6 +3,7 @@ import { grouped } from '../../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../../core/findings/assessment.ts';
 import {
   isBackupUnknown,
+  isOnlyMetadataSaved,
   nameMemberState,
   nameMetaStoreHealth,
   nameServerState,
@@ -55,7 +56,11 @@ function metaStoreBox(assessment: Assessment): Markup {
   return box(tone, `MetaStore (${kind}): ${nameMetaStoreHealth(assessment)}`, chips);
 }
 
-function backupBox({ backup: { lastVersion, behind, ageSeconds }, restorePoint }: Assessment): Markup {
+function backupBox(assessment: Assessment): Markup {
+  const {
+    backup: { lastVersion, behind, ageSeconds },
+    restorePoint,
+  } = assessment;
   if (lastVersion === null) return box('quiet', 'Backup: none found', []);
   const tone = behind !== null && behind > 0 ? 'warn' : 'good';
   const age = (seconds: number | null): string =>
@@ -63,6 +68,7 @@ function backupBox({ backup: { lastVersion, behind, ageSeconds }, restorePoint }
   const chips = [chip(tone, `version ${lastVersion}`, age(ageSeconds))];
   if (restorePoint?.problems?.length) chips.push(chip('bad', 'restore point', 'damaged'));
   else if (restorePoint) chips.push(chip('good', 'restore point', age(restorePoint.ageSeconds)));
+  if (isOnlyMetadataSaved(assessment)) return box('warn', 'Backup: only metadata', chips);
   return box(tone, tone === 'warn' ? `Backup: ${behind} behind` : 'Backup', chips);
 }
 

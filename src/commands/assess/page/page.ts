@@ -2,6 +2,7 @@ import type { AssessedLog, Assessment } from '../../../core/findings/assessment.
 import { describeService } from '../../../core/findings/service.ts';
 import {
   isBackupUnknown,
+  isOnlyMetadataSaved,
   listSilentMembers,
   nameMetaStoreHealth,
   nameServerState,
@@ -129,6 +130,11 @@ function backupCells(assessment: Assessment): Cell[] {
   if (isBackupUnknown(assessment)) return [pill('warn', 'unknown'), 'The repository could not be read.'];
   if (lastVersion === null) return [pill('quiet', 'none'), 'No snapshot of a chain was found.'];
   const age = ageSeconds === null ? '' : `, ${durationText(ageSeconds * 1_000)} old`;
+  if (isOnlyMetadataSaved(assessment))
+    return [
+      pill('warn', 'only metadata'),
+      `version ${lastVersion}${age}. A total loss would cost every entry.`,
+    ];
   return behind !== null && behind > 0
     ? [pill('warn', 'behind'), `version ${lastVersion}${age}, ${behind} behind`]
     : [pill('good', 'ok'), `version ${lastVersion}${age}`];

@@ -2,7 +2,7 @@ import { nextCommand } from '../../commandLine.ts';
 import { FREE_SPACE } from '../../errors.ts';
 import type { Explanation } from './explanation.ts';
 
-const ARCHIVE = 'Start the follower with --data. If it is running, remove the cause of its alarms.';
+const ARCHIVE = 'Start the follower. If it is running, remove the cause of its alarms.';
 
 /** The findings about backups, archives and standbys. */
 export const BACKUP_FINDINGS = {
@@ -13,7 +13,7 @@ export const BACKUP_FINDINGS = {
       'Restate: records were trimmed or lost before they were archived, so a range of moments cannot be restored.',
     summary: 'The record archive has a gap, so some moments cannot be restored.',
     remedy:
-      'Keep the follower running with --data, so that it takes a new base. The finding then becomes a note ' +
+      'Keep the follower running, so that it takes a new base. The finding then becomes a note ' +
       'after a day.',
     weighs: 'note',
   },
@@ -22,7 +22,7 @@ export const BACKUP_FINDINGS = {
     engines: ['native', 'restate'],
     meaning:
       'The archive is more than a minute behind the cluster. ' +
-      'If you have stopped archiving on purpose, `vlog-dr backup --data --stop-following` ends the finding.',
+      'If you have stopped archiving on purpose, `vlog-dr backup --stop-following` ends the finding.',
     summary: 'The record archive is behind the cluster.',
     remedy: ARCHIVE,
     weighs: 'risk',
@@ -52,7 +52,7 @@ export const BACKUP_FINDINGS = {
     engines: ['native', 'restate'],
     meaning:
       'An object of the archive is damaged or missing. ' +
-      '`vlog-dr backups verify --data` shows the moments that remain.',
+      '`vlog-dr backups verify` shows the moments that remain.',
     summary: 'The record archive is damaged.',
     remedy:
       'Put the damaged object back from an earlier version or a replica of the bucket. Otherwise the ' +
@@ -80,14 +80,14 @@ export const BACKUP_FINDINGS = {
     meaning: 'The last recorded test restore or its check command failed.',
     summary: 'The last test restore failed.',
     remedy:
-      'Remove the cause of the failure, and record a new test with `vlog-dr backups test-restore --record`. Add `--check` if the failed test had it.',
+      'Remove the cause of the failure, and record a new test with `vlog-dr backups test-restore`. Add `--check` if the failed test had it.',
   },
   TEST_RESTORE_OVERDUE: {
     severity: 'warning',
     engines: ['native', 'restate'],
     meaning: 'The follower has missed at least two scheduled test restores.',
     summary: 'A test restore is overdue.',
-    remedy: 'Record a new test with `vlog-dr backups test-restore --record`.',
+    remedy: 'Record a new test with `vlog-dr backups test-restore`.',
   },
   RESTORE_TOO_SLOW: {
     severity: 'warning',

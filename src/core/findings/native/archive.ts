@@ -41,8 +41,8 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
       code: 'ARCHIVE_BEHIND',
       message:
         `The newest ${state.newer ? 'complete' : 'archived'} moment is ${durationText(lagSeconds * 1_000)} old by this machine's clock. ` +
-        'Check that `vlog-dr backup --follow --data` is running, and read its alarms. ' +
-        'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.',
+        'Check that `vlog-dr backup --follow` is running, and read its alarms. ' +
+        'If you have stopped it permanently, run `vlog-dr backup --stop-following`.',
     });
   return found;
 }

@@ -39,7 +39,7 @@ export const archiveReportSchema = z.object({
        */
       completeUntil: z.number().nullable(),
       /**
-       * Whether `backup --follow --data` has written to this history, and was not stopped permanently since.
+       * Whether `backup --follow` has written to this history, and was not stopped permanently since.
        */
       isFollowed: z.boolean(),
       logs: z.array(logRangeSchema),

@@ -21,9 +21,9 @@ export interface FollowStatus {
   readonly isBackedUp: boolean;
   /** Restate only. Restate keeps the chains of all logs in one register. */
   readonly registers?: RegistersStatus;
-  /** With `--data` only. `baseAt` is the time of Restate's newest base that the records continue. */
+  /** Absent with `--no-data`. `baseAt` is the time of Restate's newest base that the records continue. */
   readonly records?: RecordsStatus & { readonly baseAt?: number };
-  /** Restate with `--data` only, once there is a base. */
+  /** Restate only, once there is a base. */
   readonly restore?: ForecastStatus;
   readonly checks?: CheckStatus;
   /** With `--test-restore` only. */

@@ -167,7 +167,7 @@ export const followEventSchema = z.discriminatedUnion('event', [
     /** The older points that were deleted afterwards. */
     deleted: z.array(z.string()),
   }),
-  /** Restate with `--data`: records are archived into this history from now on. */
+  /** Restate only: records are archived into this history from now on. */
   z.object({
     event: z.literal('history'),
     number: z.number(),
@@ -176,7 +176,7 @@ export const followEventSchema = z.discriminatedUnion('event', [
     reason: archiveReportSchema.shape.histories.element.shape.reason,
     gaps: z.array(logRangeSchema),
   }),
-  /** Restate with `--data`: a base was taken, and `deleted` objects that nothing needs were removed. */
+  /** Restate only: a base was taken, and `deleted` objects that nothing needs were removed. */
   z.object({
     event: z.literal('base'),
     id: z.string(),

@@ -22,7 +22,7 @@ import {
 } from '../../../repository/native/moments/moment.ts';
 import { encodeEntries } from '../../../repository/native/moments/runs.ts';
 import { listHeldSpans, listStored, type StoredLoglet } from '../../../repository/native/moments/stored.ts';
-import { backupData } from '../backup/backupData.ts';
+import { backupData, type LogDataBackup } from '../backup/backupData.ts';
 import type { DataBackup } from '../cluster.ts';
 import { findLogGaps } from '../observe/gaps.ts';
 import type { PlannedRead } from './prefetch.ts';
@@ -106,6 +106,13 @@ export class ArchivedLog {
     const { archive } = this.#deps;
     const cluster = { ...this.#deps.cluster, logServers };
     const [result] = await backupData({ cluster, archive, skipsMerging: true }, [this.logId]);
+    await this.continueAfter(result, logServers);
+  }
+
+  /** Learns what the repository holds after a backup of the log, unless that backup has found a contradiction. */
+  async continueAfter(result: LogDataBackup | undefined, logServers: Servers): Promise<void> {
+    const { archive } = this.#deps;
+    const cluster = { ...this.#deps.cluster, logServers };
     this.conflict =
       result?.problem?.code === 'E_CONTRADICTION'
         ? `Log ${this.logId} contradicts its backup. ${result.problem.message}`

@@ -1,7 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { asFailure, type Failure } from '../../../core/errors.ts';
-import type { LogId } from '../../../core/ids.ts';
+import { type LogId, logId } from '../../../core/ids.ts';
 import { MIB } from '../../../core/quantities.ts';
 import { unpackBatches } from '../../../repository/native/moments/batchedEntries.ts';
 import type { Run } from '../../../repository/native/moments/format.ts';
@@ -12,7 +12,9 @@ import { PERIOD_MS } from '../../../repository/native/moments/periods.ts';
 import { BatchWriter, type PeriodLimits } from '../../../repository/native/moments/writer.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type Clock, silentReporter, steadyClock } from '../../../system/ports.ts';
+import type { LogDataBackup } from '../backup/backupData.ts';
 import type { DataBackup } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 import { AbandonedLogs } from './abandonedLogs.ts';
 import type { ArchivedLog, Collected } from './archivedLog.ts';
 import { CatchUps } from './catchUps.ts';
@@ -30,6 +32,10 @@ export interface ArchiverOptions extends PeriodLimits {
   /** How long the moments wait for a log before they name it as incomplete. */
   readonly incompleteAfterMs: number;
   readonly roundBytes: number;
+  /** True for a single backup that no follower is expected to continue. */
+  readonly isSingle: boolean;
+  /** The results of backups that have just run, which the first round need not repeat. */
+  readonly saved: readonly LogDataBackup[];
 }
 
 const DEFAULTS: ArchiverOptions = {
@@ -39,6 +45,8 @@ const DEFAULTS: ArchiverOptions = {
   roundBytes: 4 * MIB,
   periodMs: PERIOD_MS,
   periodBytes: 16 * MIB,
+  isSingle: false,
+  saved: [],
 };
 /** A moment fails if a log was reconfigured since the chains were read, so older chains are read again. */
 const STALE_MS = 1_000;
@@ -111,7 +119,7 @@ export class Archiver {
     this.#clock = steadyClock(cluster.clock);
     const { clock, random, name: clusterName } = cluster;
     const author = { clock, random, clusterName, writtenBy };
-    this.writer = new BatchWriter({ ...author, archive }, this.#options);
+    this.writer = new BatchWriter({ ...author, archive, isSingle: this.#options.isSingle }, this.#options);
     this.incompleteWriter = new BatchWriter({ ...author, archive: viewIncomplete(archive) }, this.#options);
     this.#eager = new EagerLogs(this.#clock, this.#options.momentEveryMs);
     this.#abandoned = new AbandonedLogs(this.#deps.cluster);
@@ -207,6 +215,9 @@ export class Archiver {
     await unpackBatches(archive);
     const watch = new LogWatch(this.#deps, moment);
     await watch.refresh();
+    await eachLog(this.#options.saved, async (result) => {
+      await watch.logs.get(logId(result.logId))?.continueAfter(result, watch.tails.responsive);
+    });
     await this.#catchUps.start(watch.logs.values(), { isBusy: false });
     const finder = new MomentFinder({ ...cluster, clock: this.#clock }, watch);
     return { watch, incomplete, finder, wasEmpty: moment === undefined };

@@ -39,7 +39,7 @@ export async function awaitArchived(
 async function isArchived(archive: ArchiveLocation, logId: LogId, end: Position): Promise<boolean> {
   const periods = await listRecentPeriods(archive);
   const [newest] = newestFirst(periods);
-  if (newest === undefined || newest.isStopped) return true;
+  if (!newest?.isFollowed) return true;
   if ((await listBatchedSpans(archive, periods)).some((span) => span.logId === logId && span.to >= end))
     return true;
   return [...(await listStored(archive, logId)).values()].some(({ objects }) =>

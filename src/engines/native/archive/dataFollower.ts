@@ -2,7 +2,7 @@ import type { BackupFollower } from '../../common/follow/follower.ts';
 import { runTogether } from '../../common/follow/loop.ts';
 import type { EntryFollower } from './entryFollower.ts';
 
-/** `backup --follow --data`: follows the chains and the entries. */
+/** `backup --follow`: follows the chains and the entries. */
 export function withEntries(chains: BackupFollower, entries: EntryFollower): BackupFollower {
   return {
     alarms: chains.alarms,

@@ -32,7 +32,7 @@ const RETRY_MS = 1_000;
 /** A shorter failure, such as a restart of the object store, raises no alarm. */
 const ALARM_AFTER_MS = 10_000;
 
-/** The task of `backup --follow --data` on a native cluster: runs the archiver, and raises its alarms. */
+/** The task of `backup --follow` on a native cluster: runs the archiver, and raises its alarms. */
 export class EntryFollower {
   readonly archiver: Archiver;
   readonly #deps: EntryFollowerDeps;

@@ -207,6 +207,6 @@ function findTrouble(cut: Cut, { logId, chain, last, limit }: ArchivedLog): stri
 function describeUnpaused(logId: LogId): string {
   return (
     `Log ${logId} could not be paused. If its sequencer is gone, run \`vlog-dr reconfigure ${logId} --apply\`. ` +
-    "The follower's credentials need the role `operate`."
+    'The credentials of a backup need the role `operate`.'
   );
 }

@@ -1,10 +1,11 @@
-import { type Span, within, without } from '../../../core/archive.ts';
+import { type Span, union, within, without } from '../../../core/archive.ts';
 import { grouped, largest, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import { type LogId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { type Chain, endOfSegment, findSegment } from '../../../core/native/chain.ts';
 import { listOf, logsText, ranges } from '../../../core/text.ts';
 import { objectsIn } from '../../../repository/native/data/format.ts';
+import type { LogletSpan } from '../../../repository/native/moments/format.ts';
 import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { type Cluster, type DataBackup, readRegisters } from '../cluster.ts';
@@ -94,17 +95,25 @@ interface BackedUpRange extends Span {
   readonly missing: Span[];
 }
 
-/** Compares the names of a log's data objects with the live log. Returns `undefined` if there are none. */
+/** Compares the names of a log's data objects, and its batched entries, with the live log. Returns `undefined` if there are none. */
 export async function compareEntries(
   { cluster, archive }: DataBackup,
   chain: Chain,
+  batched: readonly LogletSpan[],
 ): Promise<BackedUpRange | undefined> {
   const { logId, trimPoint: from, segments } = chain;
   const names = grouped(await toArray(archive.names(logId)), ({ logletId }) => logletId);
-  if (names.size === 0) return undefined;
+  const spansOf = grouped(
+    batched.filter((span) => span.logId === logId),
+    ({ logletId }) => logletId,
+  );
+  if (names.size + spansOf.size === 0) return undefined;
   const { end: liveEnd, spans } = await observeLive(cluster, chain);
   const held = segments.flatMap(({ logletId, start, end = MAX_POSITION }) =>
-    within({ from: start, to: end }, objectsIn(names.get(logletId))),
+    within(
+      { from: start, to: end },
+      union([...objectsIn(names.get(logletId)), ...(spansOf.get(logletId) ?? [])]),
+    ),
   );
   const to = largest(from, held.at(-1)?.to ?? from);
   const missing = spans.flatMap((span) => without({ ...span, to: smallest(span.to, to) }, held));

@@ -220,7 +220,7 @@ function notHeld(logId: LogId, problem = 'Its entries are not in the repository.
     message:
       `No restore point was created: not all entries of log ${logId} could be copied. ` +
       `${problem} All logs accept appends; no entry was changed.`,
-    hint: `\`vlog-dr backup --data --log ${logId}\` shows what is missing, and \`vlog-dr assess\` how to recover it.`,
+    hint: `\`vlog-dr backup --log ${logId}\` shows what is missing, and \`vlog-dr assess\` how to recover it.`,
   });
 }
 
@@ -231,6 +231,6 @@ function tooManyGaps(logId: LogId, gaps: readonly Span[]): DrError {
     message:
       `No restore point was created: log ${logId} has ${gaps.length} gaps, but a point can hold at most ${most}. ` +
       'Its entries were backed up; no entry was changed.',
-    hint: `Use \`vlog-dr backup --data\` until the log has been trimmed to ${gaps.at(-most - 1)?.to}.`,
+    hint: `Use \`vlog-dr backup\` until the log has been trimmed to ${gaps.at(-most - 1)?.to}.`,
   });
 }

@@ -60,7 +60,7 @@ interface PrunePlan {
 
 const KEEPS_DUPLICATES =
   'Some duplicates are kept, because the object that should replace them is damaged. ' +
-  'Run `vlog-dr backups verify --data`.';
+  'Run `vlog-dr backups verify`.';
 
 /**
  * Plans a prune without changing anything. A log with a damaged snapshot is skipped, because a snapshot that

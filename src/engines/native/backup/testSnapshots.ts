@@ -16,13 +16,16 @@ import { valuesIn } from '../../../log/askAll.ts';
 import { askStates } from '../../../log/loglets/stores.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import type { MetaStore } from '../../../log/metaStore.ts';
+import type { LogletSpan } from '../../../repository/native/moments/format.ts';
+import { listBatchedSpans } from '../../../repository/native/moments/periods.ts';
 import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
 import { describeRef, type SnapshotItem } from '../../../repository/native/snapshots/read.ts';
 import type { Clock } from '../../../system/ports.ts';
+import type { LogVerdict } from '../../common/backupReports.ts';
 import type { BackedUpCluster } from '../cluster.ts';
 import { compareEntries } from './compareLive.ts';
 import { findSnapshot, formatId } from './snapshots.ts';
-import { REPORTED } from './verifyBackups.ts';
+import { REPORTED, verifyWithEntries } from './verifyBackups.ts';
 
 export const testRestoreResultSchema = z.object({
   ok: z.boolean(),
@@ -30,6 +33,8 @@ export const testRestoreResultSchema = z.object({
   /** The worst verdict of any log. */
   verdict: z.enum(['ok', 'attention', 'mismatch']),
   durationMs: z.number(),
+  /** Present if only the chains were tested. Then `ok` does not say whether the entries can be restored. */
+  isDataUnread: z.literal(true).exactOptional(),
   logs: z.array(
     z.object({
       logId: z.string(),
@@ -79,6 +84,8 @@ interface TestRestore {
   /** An empty MetaStore that is discarded afterwards. */
   readonly into: MetaStore;
   readonly clock: Clock;
+  /** Whether the backed-up entries of each log are read too. */
+  readonly readsData?: boolean;
 }
 
 /**
@@ -88,11 +95,16 @@ interface TestRestore {
 export async function testRestore(run: TestRestore, ids: readonly string[] = []): Promise<TestRestoreResult> {
   const begun = run.clock.now();
   const logs: RestoredLog[] = [];
-  if (ids.length === 0)
-    for (const logId of await knownLogs(run))
-      logs.push(
-        await withEntries(run, logId, await restoreLog(run, logId, () => run.deps.snapshots.newest(logId))),
-      );
+  if (ids.length === 0) {
+    // A compaction moves entries from batches to data objects, so the batches are listed first.
+    const batched = await listBatchedSpans(run.deps.archive);
+    const read = run.readsData ? await readEntries(run) : undefined;
+    for (const logId of await knownLogs(run)) {
+      const restored = await restoreLog(run, logId, () => run.deps.snapshots.newest(logId));
+      const log = await withEntries(run, logId, restored, batched);
+      logs.push({ ...log, problems: [...log.problems, ...(read?.get(logId) ?? [])] });
+    }
+  }
   for (const id of ids) {
     const ref = await findSnapshot(run.deps, id);
     logs.push(await restoreLog(run, ref.logId, () => run.deps.snapshots.find(ref)));
@@ -105,20 +117,38 @@ export async function testRestore(run: TestRestore, ids: readonly string[] = [])
     repository: run.deps.snapshots.repository.url,
     verdict,
     durationMs: Math.max(0, run.clock.now() - begun),
+    ...(!run.readsData && { isDataUnread: true }),
     logs,
   };
 }
 
+/** Reads every backed-up entry, and returns the problems of each log. */
+async function readEntries({ deps, clock }: TestRestore): Promise<Map<string, Problem[]>> {
+  const { logs } = await verifyWithEntries({ clock, reporter: deps.reporter }, deps, {
+    archive: deps.archive,
+  });
+  const toProblems = ({ problems }: LogVerdict): Problem[] =>
+    problems
+      .filter(({ kind }) => kind === 'data')
+      .map(({ id, message }) => ({ kind: 'mismatch', message: `${id}: ${message}` }));
+  return new Map(logs.map((log) => [log.logId, toProblems(log)]));
+}
+
 /** Entries after the last backup are expected, but a hole before them would surprise a restore. */
-async function withEntries({ deps }: TestRestore, logId: LogId, log: RestoredLog): Promise<RestoredLog> {
+async function withEntries(
+  { deps }: TestRestore,
+  logId: LogId,
+  log: RestoredLog,
+  batched: readonly LogletSpan[],
+): Promise<RestoredLog> {
   if (log.register !== 'same' && log.register !== 'behind') return log;
   const chain = await deps.metaStore.get(logId);
-  const entries = chain && (await compareEntries({ cluster: deps, archive: deps.archive }, chain));
+  const entries = chain && (await compareEntries({ cluster: deps, archive: deps.archive }, chain, batched));
   if (entries === undefined) return log;
   if (entries.missing.length === 0) return { ...log, entries };
   const message =
     `The live log ${logId} has positions ${ranges(entries.missing)}, but its backup lacks them. ` +
-    'Run `vlog-dr backup --data`.';
+    'Run `vlog-dr backup`.';
   return { ...log, entries, problems: [...log.problems, { kind: 'mismatch', message }] };
 }
 

@@ -8,8 +8,9 @@ import {
   rewrittenSegments,
 } from '../../../core/native/chain.ts';
 import { type Generation, sameGeneration } from '../../../core/native/generation.ts';
+import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
 import type { NamedData } from '../../../repository/native/data/format.ts';
-import { isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
+import { allDataPrefix, dataPrefix, isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { listArchivedNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
 import { Resolver } from '../../../repository/native/resolve/resolver.ts';
@@ -27,19 +28,22 @@ import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
 /** Collects the problem of each data object that was read, or `undefined` if it is intact. */
 export type ReadResults = Map<string, string | undefined>;
 
+interface VerifyOptions {
+  readonly logs?: readonly LogId[];
+  /** Without it, no entry is read. */
+  readonly archive?: LogArchive;
+  readonly results?: ReadResults;
+  /** A restore has taken over from this cluster, so no reader uses its chains. */
+  readonly isSource?: boolean;
+}
+
 /**
  * Reads every document in the repository, and checks the documents against each other and against the
  * registers. Writes nothing.
  */
 export async function verifyBackups(
   deps: ChainBackups,
-  options: {
-    readonly logs?: readonly LogId[];
-    readonly archive?: LogArchive;
-    readonly results?: ReadResults;
-    /** A restore has taken over from this cluster, so no reader uses its chains. */
-    readonly isSource?: boolean;
-  } = {},
+  options: VerifyOptions = {},
 ): Promise<BackupsVerifyResult> {
   const { archive } = options;
   const data = archive && {
@@ -58,6 +62,19 @@ export async function verifyBackups(
     repository: deps.snapshots.repository.url,
     logs,
   };
+}
+
+/** Like `verifyBackups` with an archive, and shows how far it has read. */
+export function verifyWithEntries(
+  progress: ProgressDeps,
+  deps: ChainBackups,
+  { archive, ...options }: VerifyOptions & { readonly archive: LogArchive },
+): Promise<BackupsVerifyResult> {
+  const { repository, clusterId } = archive;
+  const prefixes = options.logs?.map((logId) => dataPrefix(clusterId, logId)) ?? [allDataPrefix(clusterId)];
+  return withReadProgress(progress, { repository, prefixes }, (counted) =>
+    verifyBackups(deps, { ...options, archive: archive.withRepository(counted) }),
+  );
 }
 
 /** Each log holds one object of entries in memory while its data is verified. */

@@ -104,7 +104,7 @@ export class NativeInspector implements Inspector {
     const broken = await checkNeeds(this.#resolver, [...this.#needs.values()]);
     const damaged = listUnreplaced(this.#deps.damage, index);
     const ofNewest = new Set(points.newest.needs.map(nameOf));
-    // Without restore points, the entries that `backup --data` has stored are the newest backup.
+    // Without restore points, the entries that `backup` has stored are the newest backup.
     if (points.keys.length === 0) for (const one of whole) ofNewest.add(nameOf(one));
     const newest = broken.filter(({ need }) => ofNewest.has(nameOf(need)));
     return {

@@ -1,8 +1,8 @@
 import type { Span } from '../../../core/archive.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
-import { durationText } from '../../../core/text.ts';
 import type { Clock } from '../../../system/ports.ts';
+import { timeLeftText } from '../../../system/progress.ts';
 
 export interface SizedLog {
   readonly logId: LogId;
@@ -40,8 +40,7 @@ export class CopyProgress {
     this.#done += Number(to - log.reached) * log.entryBytes;
     this.#copied += Number(to - from) * log.entryBytes;
     log.reached = to;
-    const leftMs =
-      ((this.#clock.now() - this.#startedAt) * Math.max(0, this.#total - this.#done)) / this.#copied;
-    return `${Math.floor((100 * this.#done) / this.#total)}%, about ${durationText(Math.ceil(leftMs / 1_000) * 1_000)} left`;
+    const leftMs = ((this.#clock.now() - this.#startedAt) * (this.#total - this.#done)) / this.#copied;
+    return `${Math.floor((100 * this.#done) / this.#total)}%, ${timeLeftText(leftMs)}`;
   }
 }

@@ -31,7 +31,7 @@ export type RecordsBackup = z.output<typeof recordsBackupSchema>;
 export const BASE_EVERY_MS = 3_600_000;
 
 /**
- * `backup --data` on Restate: archives the records up to the current tails, and takes a base unless a recent
+ * `backup` on Restate: archives the records up to the current tails, and takes a base unless a recent
  * one is intact.
  */
 export async function backupRecords(

@@ -2,10 +2,12 @@ import { listVersions } from '../../../core/registerSet.ts';
 import { findUnreadable } from '../../../repository/checks/content.ts';
 import { checkConfigs } from '../../../repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
+import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { findOnlyTip, listRelatedBranches } from '../../../repository/restate/bases/branches.ts';
 import type { ArchiveProblem } from '../../../repository/restate/records/format.ts';
-import { parseChunkKey } from '../../../repository/restate/records/keys.ts';
+import { clusterPrefix, parseChunkKey } from '../../../repository/restate/records/keys.ts';
 import { listRetainedBranches } from '../../../repository/restate/records/pruneBranches.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { requireRestorable, verifyArchive } from '../../../repository/restate/records/verify.ts';
@@ -74,7 +76,8 @@ export type VerifiedBranch = NonNullable<NonNullable<BackupsVerifyResult['restat
 export async function verifyBranch(
   backups: SetBackups,
   { fingerprint, report, problems: ofOrigin }: BranchListing,
-  isDeep: boolean,
+  /** Without it, the snapshots and records are listed, but not read. */
+  reading: ProgressDeps | undefined,
 ): Promise<VerifiedBranch> {
   const refs = await backups.list(fingerprint);
   const sets = await TaskPool.each(refs, SETS_AT_A_TIME, async (ref): Promise<ArchiveProblem[]> => {
@@ -84,7 +87,12 @@ export async function verifyBranch(
   const { damage } = await readRetention(backups.repository, [String(fingerprint)]);
   const ofRetention: ArchiveProblem[] = damage ? [{ ...damage, state: 'damaged' }] : [];
   const archive = new RecordArchive(backups.repository, fingerprint);
-  const verdict = await verifyArchive(archive, isDeep);
+  const prefixes = [new Bases(backups.repository, fingerprint).chunksPrefix, clusterPrefix(fingerprint)];
+  const verdict = reading
+    ? await withReadProgress(reading, { repository: backups.repository, prefixes }, (counted) =>
+        verifyArchive(new RecordArchive(counted, fingerprint), true),
+      )
+    : await verifyArchive(archive, false);
   // The retention may leave an earlier branch without any restorable moment.
   const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
   const ofCurrent = report.state === 'current' ? await checkCurrent(backups, fingerprint) : [];

@@ -4,13 +4,13 @@ import { runTogether } from '../../common/follow/loop.ts';
 import type { BaseKeeper } from './baseKeeper.ts';
 import type { RecordFollower } from './recordFollower.ts';
 
-/** The tasks that `--data` adds to the follower of a Restate cluster. */
+/** The tasks of a Restate follower that `--no-data` leaves out. */
 export interface DataTasks {
   readonly records: RecordFollower;
   readonly bases: BaseKeeper;
 }
 
-/** `backup --follow --data` on Restate: follows the registers and the records, and takes bases. */
+/** `backup --follow` on Restate: follows the registers and the records, and takes bases. */
 export class DataFollower implements BackupFollower {
   readonly alarms: Alarms;
   readonly #tasks: DataTasks & { readonly registers: BackupFollower };

@@ -31,7 +31,7 @@ interface RestateInspectorOptions extends BackedUpRestate {
   /** The text of the configuration, which the follower saves with its first backup. */
   readonly config: ConfigText | undefined;
   readonly registers: Pick<SetFollower, 'saved' | 'saveAgain'>;
-  /** Absent without `--data`. */
+  /** Absent with `--no-data`. */
   readonly data: DataTasks | undefined;
   /** Absent if the follower creates no restore points. */
   readonly keeper: Pick<PointKeeper, 'newest' | 'request'> | undefined;

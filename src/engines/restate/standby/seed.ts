@@ -57,7 +57,7 @@ export async function beginSeeding(standby: Standby, begun?: StoredState): Promi
     subject: 'seed the standby',
     message:
       `the repository has no usable base with a proven cut of cluster ${fingerprint} yet. Production ` +
-      'needs `vlog-dr backup --follow --data`',
+      'needs `vlog-dr backup --follow`',
   });
 }
 

@@ -25,7 +25,7 @@ export const restateFailover: RestateScenario = {
     const { clock, signal } = app;
     const production = await openSandbox(request.dir);
     const site = await createSecondSite(production, paths.standby(request.dir));
-    await startFollower(scene, production, ['backup', '--follow', '--data']);
+    await startFollower(scene, production, ['backup', '--follow']);
     await startMembers(
       restateSandbox(site, clock),
       site.state.logServers.map(({ id }) => id),

@@ -18,7 +18,7 @@ const followers = new WeakMap<Scene, () => Promise<void>>();
 async function startFollower(scene: Scene, { app }: Operator): Promise<string> {
   const { sandbox, connection } = scene.access;
   const ending = new AbortController();
-  const command = ['backup', '--follow', '--data', '--no-input', '--config', paths.config(sandbox.dir)];
+  const command = ['backup', '--follow', '--no-input', '--config', paths.config(sandbox.dir)];
   const ended = app
     .runSelf(command, AbortSignal.any([app.signal, ending.signal]))
     .finally(() => ending.abort());

@@ -82,10 +82,13 @@ export const testRestore: Scenario = {
   title: 'Planned: the monthly test restore',
   about:
     'Nothing is wrong. ' +
-    'The newest snapshots are restored into a temporary MetaStore while the cluster is under load.',
+    'The newest backup is restored into a temporary cluster while the live one is under load.',
   playbook: 'test-restore',
   cluster: BACKED_UP,
-  disaster: async () => 'none: a month has passed',
+  disaster: async (_, { runner }) => {
+    await runner.run(['backup']);
+    return 'none: a backup was taken';
+  },
 };
 
 const away = ({ request }: Scene) => `${request.dir}.repository.away`;

@@ -104,6 +104,7 @@ export const periodsPrefix = (cluster: ClusterId) => `${MOMENTS_PREFIX}${cluster
 export const allBatchesPrefix = (cluster: ClusterId) => `clusters/${cluster}/batches/`;
 export const batchesPrefix = (cluster: ClusterId, period: string) => `${allBatchesPrefix(cluster)}${period}/`;
 export const markerKey = (cluster: ClusterId, period: string) => `${periodsPrefix(cluster)}${period}.open`;
+export const singleKey = (cluster: ClusterId, period: string) => `${periodsPrefix(cluster)}${period}.single`;
 export const stoppedKey = (cluster: ClusterId, period: string) =>
   `${periodsPrefix(cluster)}${period}.stopped`;
 
@@ -146,6 +147,7 @@ export function parseSummary(key: string): PeriodSummary | undefined {
 /** Returns `undefined` unless the key is that of a marker or an index. */
 export function parsePeriodKey(key: string) {
   const [, cluster, id] =
-    /^moments\/([0-9a-fA-F-]{36})\/([0-9A-Z]{26})(?:\.open|\.stopped|[-\d]+\.index)$/.exec(key) ?? [];
+    /^moments\/([0-9a-fA-F-]{36})\/([0-9A-Z]{26})(?:\.open|\.single|\.stopped|[-\d]+\.index)$/.exec(key) ??
+    [];
   return id === undefined ? undefined : { key, clusterId: cluster as ClusterId, id };
 }

@@ -12,6 +12,7 @@ import {
   parsePeriodKey,
   parseSummary,
   periodsPrefix,
+  singleKey,
   stoppedKey,
 } from './format.ts';
 import { type MomentChange, rankMoment } from './moment.ts';
@@ -25,6 +26,8 @@ export interface Period extends PeriodSummary {
   readonly isOpen: boolean;
   /** True if the operator has declared that no follower continues after this period. */
   readonly isStopped: boolean;
+  /** True if a follower is expected to continue after this period. */
+  readonly isFollowed: boolean;
   /** The objects that hold its moments: the batches of an open period, and otherwise the index. */
   readonly sources: readonly string[];
   /** Its marker and its indexes. */
@@ -74,11 +77,13 @@ async function describePeriods(
         ? await listed(repository, batchesPrefix(clusterId, id), (key) => parseSummary(key) && key)
         : [index];
     const summary = parseSummary(sources.at(-1) ?? '') ?? EMPTY_PERIOD;
+    const isStopped = keys.includes(stoppedKey(clusterId, id));
     return {
       ...summary,
       id,
       isOpen: index === undefined,
-      isStopped: keys.includes(stoppedKey(clusterId, id)),
+      isStopped,
+      isFollowed: !isStopped && !keys.includes(singleKey(clusterId, id)),
       sources,
       keys,
     };

@@ -22,7 +22,8 @@ export async function listUnmarkedPeriods(
     // A follower may have begun a period since they were listed. It has then written the marker first.
     if ((await toArray(repository.list(periodsPrefix(clusterId) + id))).length > 0) continue;
     const summary = parseSummary(sources.at(-1) ?? '');
-    if (summary?.lastAt) periods.push({ ...summary, id, isOpen: true, isStopped: false, sources, keys: [] });
+    if (summary?.lastAt)
+      periods.push({ ...summary, id, isOpen: true, isStopped: false, isFollowed: true, sources, keys: [] });
   }
   return periods;
 }

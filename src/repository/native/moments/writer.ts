@@ -15,6 +15,7 @@ import {
   markerKey,
   type PeriodSummary,
   type Run,
+  singleKey,
 } from './format.ts';
 import { diffMoments, type Moment, type MomentChange, rankMoment } from './moment.ts';
 import { type Bookmarks, storeRuns } from './runs.ts';
@@ -32,6 +33,8 @@ interface WriterDeps extends Author {
   readonly archive: LogArchive;
   readonly clock: Clock;
   readonly random: Random;
+  /** True for a single backup that no follower is expected to continue. */
+  readonly isSingle?: boolean;
 }
 
 /** Everything that the batches of a period hold. */
@@ -178,11 +181,12 @@ export class BatchWriter {
   }
 
   async #openPeriod(): Promise<OpenPeriod> {
-    const { archive, random } = this.#deps;
+    const { archive, random, isSingle } = this.#deps;
     const [id, openedAt] = [random.ulid(), this.clock.steady.now()];
     const key = markerKey(archive.clusterId, id);
     await createObject(archive.repository, key, new Uint8Array());
     await this.clock.check(archive.repository, key, openedAt);
+    if (isSingle) await createObject(archive.repository, singleKey(archive.clusterId, id), new Uint8Array());
     this.#mustEnd = false;
     return {
       id,

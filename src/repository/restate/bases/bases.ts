@@ -31,12 +31,14 @@ const PARALLEL_REQUESTS = 16;
 export class Bases {
   readonly repository: Repository;
   readonly fingerprint: bigint;
+  readonly chunksPrefix: string;
   readonly #prefix: string;
 
   constructor(repository: Repository, fingerprint: bigint) {
     this.fingerprint = fingerprint;
     this.repository = repository;
     this.#prefix = `restate-bases/${fingerprint}/`;
+    this.chunksPrefix = `${this.#prefix}chunks/`;
   }
 
   /** Oldest first. */
@@ -128,13 +130,13 @@ export class Bases {
   }
 
   chunkKey(digest: string): string {
-    return `${this.#prefix}chunks/sha256-${digest}.chunk`;
+    return `${this.chunksPrefix}sha256-${digest}.chunk`;
   }
 
   /** The digests of all stored chunks. */
   async storedChunks(): Promise<Set<string>> {
     const digestIn = (key: string): string | undefined => /-([0-9a-f]{64})\.chunk$/.exec(key)?.[1];
-    return new Set(await listed(this.repository, `${this.#prefix}chunks/`, digestIn));
+    return new Set(await listed(this.repository, this.chunksPrefix, digestIn));
   }
 
   /** The keys of the chunks that a base lists and the repository lacks. */

@@ -57,7 +57,7 @@ export async function requireRestorable(
   if (newest === undefined) return [];
   const problem =
     'No base is continued by the archived records, so no moment can be restored. If this repository is a ' +
-    'copy, synchronize it again. Otherwise run `vlog-dr backup --data`.';
+    'copy, synchronize it again. Otherwise run `vlog-dr backup`.';
   return [toMissing(archive.keys(newest).prefix, problem)];
 }
 

@@ -18,7 +18,7 @@ async function loseAfterRacedSeal(
   const sandbox = await RestateSandbox.up(metaStore, '--repo', 'file:///REPO');
   onTestFinished(() => sandbox.down());
   await sandbox.settled();
-  if (isBackedUp) await sandbox.cli.must(0, 'backup');
+  if (isBackedUp) await sandbox.cli.must(0, 'backup', '--no-data');
   await prepare(sandbox);
   await raceSeals(sandbox);
   const truth = await sandbox.chains();
@@ -44,7 +44,7 @@ test.each([
     await eventually('the finding', async () =>
       (await cli.run(['assess'])).stdout.includes('METASTORE_STALE'),
     );
-    const backup = await cli.run(['backup']);
+    const backup = await cli.run(['backup', '--no-data']);
     expect(backup.stderr).toContain('a recovery has not finished');
 
     const [runId] = (await readdir(cli.file('state', 'runs'))).sort().reverse();
@@ -97,7 +97,7 @@ test('after a stop at an undecided end, a newer backup proves the chains', async
   const [repository, old, newer] = [`${cli.dir}.repo`, cli.file('old'), cli.file('newer')];
   const backUpInto = async (directory: string) => {
     await sandbox.settled();
-    await cli.must(0, 'backup');
+    await cli.must(0, 'backup', '--no-data');
     await cp(repository, directory, { recursive: true });
   };
   const useRepository = async (directory: string) => {

@@ -153,7 +153,7 @@ describeWith('s3', 'the admin API describes the application as before', () => {
   test('after a rebuild with a backup that lacks the latest changes', async () => {
     const site = await upOneNode();
     await compareAcross(site, {
-      afterReleases: () => site.cli.must(0, 'backup'),
+      afterReleases: () => site.cli.must(0, 'backup', '--no-data'),
       async run() {
         const truth = await readChains(site.cluster);
         await loseMetadata(site);

@@ -80,13 +80,13 @@ test(`the bank passes its check after each of ${DISASTERS} random disasters on o
     ([name, { on = METASTORE }]) => on === METASTORE && (hasSnapshots || !name.startsWith('a node')),
   );
   sandbox = await RestateSandbox.up(METASTORE as 'builtin' | 'etcd', '--repo', 'file:///REPO');
-  await sandbox.cli.must(0, 'backup');
+  await sandbox.cli.must(0, 'backup', '--no-data');
   for (let turn = 1; turn <= Number(DISASTERS); turn += 1) {
     const [name, { strike, forgets }] = draw(strikes);
     const backup = draw(['an old', 'a new', 'no']);
     const told = `${turn}. ${name}, with ${backup} backup`;
     console.info(told);
-    if (backup === 'a new') await sandbox.cli.must(0, 'backup');
+    if (backup === 'a new') await sandbox.cli.must(0, 'backup', '--no-data');
     await sandbox.until(sandbox.startLoad({ isPaced: false }), 50);
     await sandbox.startJobs();
     const truth = await sandbox.chains();

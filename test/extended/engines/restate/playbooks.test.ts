@@ -12,7 +12,7 @@ let sandbox: RestateSandbox;
 shareSandbox(['builtin', '--repo', 'file:///REPO'], async (begun) => {
   sandbox = begun;
   await add(60);
-  await sandbox.cli.must(0, 'backup');
+  await sandbox.cli.must(0, 'backup', '--no-data');
 });
 
 async function add(more: number): Promise<void> {

@@ -62,9 +62,9 @@ test('the next command warns about a restore point that was interrupted and neve
   const { cli, cluster } = sandbox;
   await cluster.setReplication({ log: withheld({ node: 2 }) });
   const next = '`vlog-dr restore-point release';
-  expect((await cli.must(0, 'backup')).stderr).toContain(next);
+  expect((await cli.must(0, 'backup', '--no-data')).stderr).toContain(next);
   await cli.must(0, 'restore-point', 'release');
-  expect((await cli.must(0, 'backup')).stderr).not.toContain(next);
+  expect((await cli.must(0, 'backup', '--no-data')).stderr).not.toContain(next);
 });
 
 describeWith('s3', 'when the logs were trimmed up to the partition snapshots', () => {

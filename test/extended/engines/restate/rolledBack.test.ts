@@ -79,7 +79,7 @@ test('the application works after partitions are rolled back to different moment
   );
   const policies = await readPolicies(sandbox, KEPT);
   expect(policies).toMatchObject({ leadership: { freeze: { reason: 'audit' } }, placement: { freeze: {} } });
-  await cli.must(0, 'backup');
+  await cli.must(0, 'backup', '--no-data');
 
   await sandbox.until(sandbox.startLoad({ isPaced: false }), 20);
   await cli.must(0, 'sandbox', 'kill', ...LOST);

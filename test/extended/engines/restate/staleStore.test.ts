@@ -12,7 +12,7 @@ import { eventually, expectContinued, type RestateSandbox } from '../../../suppo
 let sandbox: RestateSandbox;
 shareSandbox(['etcd', '--repo', 'file:///REPO'], async (begun) => {
   sandbox = begun;
-  await sandbox.cli.must(0, 'backup');
+  await sandbox.cli.must(0, 'backup', '--no-data');
 });
 
 interface Plan {
@@ -107,7 +107,7 @@ test('a rebuild uses the backup when it is newer than every cache', async () => 
   const others = ['n1', 'n2', 'n3'].filter((name) => name !== behind);
   await sandbox.cli.must(0, 'sandbox', 'pause', behind);
   await sandbox.reconfigure(0);
-  await sandbox.cli.must(0, 'backup');
+  await sandbox.cli.must(0, 'backup', '--no-data');
   const truth = await sandbox.chains();
   await sandbox.cli.must(0, 'sandbox', 'kill', ...others);
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
@@ -146,7 +146,7 @@ test('partitions answer after a rebuild from a survivor that missed the last lea
 });
 
 test('without caches, a stale backup is completed from the log-servers and gets a higher version', async () => {
-  await sandbox.cli.must(0, 'backup');
+  await sandbox.cli.must(0, 'backup', '--no-data');
   await sandbox.reconfigureAll();
   await add(20);
   await sandbox.startJobs();

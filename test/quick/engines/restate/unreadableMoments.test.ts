@@ -14,6 +14,8 @@ import { Bases } from '../../../../src/repository/restate/bases/bases.ts';
 import { HistoryTail } from '../../../../src/repository/restate/records/historyTail.ts';
 import { RecordArchive } from '../../../../src/repository/restate/records/recordArchive.ts';
 import { verifyArchive } from '../../../../src/repository/restate/records/verify.ts';
+import { systemClock } from '../../../../src/system/machine.ts';
+import { silentReporter } from '../../../../src/system/ports.ts';
 import { restoreCluster } from '../../../simulation/restateArchive/disasters.ts';
 import { checkRestore } from '../../../simulation/restateArchive/oracle.ts';
 import { backUpOnce, createPoint, startFollower } from '../../../simulation/restateArchive/processes.ts';
@@ -183,7 +185,7 @@ test('a prune with a stale key does not delete the chunks that an untrusted base
   await expectAllRestored(world);
 });
 
-/** Damages objects in a store that keeps returning the first version, and runs `backups verify --data`. */
+/** Damages objects in a store that keeps returning the first version, and runs `backups verify`. */
 async function rotUnderLock(world: World, keys: readonly string[]): Promise<void> {
   const { repository, truth } = world;
   expect(keys).not.toEqual([]);
@@ -191,7 +193,10 @@ async function rotUnderLock(world: World, keys: readonly string[]): Promise<void
   repository.put = async (key, bytes) => void (await repository.putIfAbsent(key, bytes));
   const deps = requireBackups(world.spawn(0).connection);
   const [branch] = await findBranches(deps, truth.line.fingerprint);
-  await recordChunkDamage(deps, await verifyBranch(deps.backups, branch, true));
+  await recordChunkDamage(
+    deps,
+    await verifyBranch(deps.backups, branch, { reporter: silentReporter, clock: systemClock }),
+  );
 }
 
 test('a rotten chunk of a snapshot that cannot be overwritten does not stop the backups', async () => {

@@ -282,7 +282,7 @@ describeWith(['remote', 'etcd'], 'Restate on a real Kubernetes control plane', (
       shop.kubeconfig = await plane.kubeconfigFor('backups', 'default');
       expect(JSON.parse((await shop.run(['assess', '--json'])).stdout).error.code).toBe('E_CONFIG');
       shop.kubeconfig = await plane.kubeconfigFor('backups', 'shop-vlog-dr');
-      await shop.json('backup');
+      await shop.json('backup', '--no-data');
       expect(await controlState()).toBe('failed');
       await installChart('--set', 'rbac.recovery=true');
       expect(await controlState()).toBe('ok');
@@ -367,7 +367,7 @@ describeWith(['remote', 'etcd'], 'Restate on a real Kubernetes control plane', (
 
     test('a rebuild needs no pasted command', async () => {
       const before = await store.workloads();
-      await store.json('backup');
+      await store.json('backup', '--no-data');
       await store.loseMetadata('restate-0', 'restate-1');
       const { code, stdout, stderr } = await store.run(REBUILD);
       expect([0, 3], stdout + stderr).toContain(code);

@@ -22,7 +22,7 @@ async function startSite(logs) {
 async function countInSeries(logs) {
   const site = await startSite(logs);
   const counts = {};
-  for (const command of ['backup --data', 'restore-point create']) {
+  for (const command of ['backup', 'restore-point create']) {
     await site.append(5);
     counts[command] = (await site.far(FAR, ...command.split(' '))).traffic.inSeries;
   }

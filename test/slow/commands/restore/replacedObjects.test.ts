@@ -38,7 +38,7 @@ test('a restore point uses the entries that were uploaded in place of a lost obj
   const { sandbox, find, entries } = await setUp();
   await sandbox.here(0, ['restore-point', 'create', '--name', 'old']);
   await rm(await find(/\.entries$/));
-  expect(await sandbox.here(3, ['backups', 'verify', '--data'])).toContain('vlog-dr backup --data');
+  expect(await sandbox.here(3, ['backups', 'verify', '--data'])).toContain('vlog-dr backup');
   await sandbox.here(0, ['backup', '--data']);
   await sandbox.here(0, ['backups', 'verify', '--data']);
   await sandbox.here(0, ['restore-point', 'verify', 'old']);

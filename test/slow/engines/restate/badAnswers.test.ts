@@ -24,7 +24,7 @@ describeWith('s3', 'Restate', () => {
     ];
     sandbox = await RestateSandbox.up('etcd', '--logs', '1', ...bucket);
     await sandbox.cli.must(0, 'restore-point', 'create');
-    await sandbox.cli.must(0, 'backup');
+    await sandbox.cli.must(0, 'backup', '--no-data');
   });
   // No recovery may have harmed the application.
   afterAll(async () => {

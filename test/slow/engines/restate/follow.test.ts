@@ -77,7 +77,7 @@ test('while the metadata store is down, the follower reports the finding, and ba
   const follower = new FollowerProcess(sandbox.cli.file('vlog-dr.yaml'), ['--assess-every', '1']);
   onTestFinished(() => follower.kill());
   await follower.until('alarm', ({ finding }) => finding === 'METASTORE_UNREACHABLE');
-  const { registers } = await sandbox.cli.json<{ registers: RegistersBackup }>(3, 'backup');
+  const { registers } = await sandbox.cli.json<{ registers: RegistersBackup }>(3, 'backup', '--no-data');
   expect(registers.source).toBe('caches');
   expect(Object.keys(registers.versions)).toEqual(
     expect.arrayContaining(['nodes_config', 'bifrost_config', 'partition_table', 'schema_registry']),
@@ -93,9 +93,13 @@ class Follower {
   readonly #child;
 
   constructor(config: string) {
-    this.#child = spawn(process.execPath, [BIN, 'backup', '--follow', '--json', '--config', config], {
-      stdio: ['ignore', 'pipe', 'inherit'],
-    });
+    this.#child = spawn(
+      process.execPath,
+      [BIN, 'backup', '--follow', '--no-data', '--json', '--config', config],
+      {
+        stdio: ['ignore', 'pipe', 'inherit'],
+      },
+    );
     let begin = () => {};
     this.begun = new Promise((resolve) => {
       begin = resolve;

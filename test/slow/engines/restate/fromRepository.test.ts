@@ -82,7 +82,7 @@ describeWith('s3', 'without any copy of a volume', () => {
     await sandbox.check({ restorePoint: { at: point.at, until } });
     expect(await sandbox.panics()).toEqual([]);
 
-    await cli.must(0, 'backup');
+    await cli.must(0, 'backup', '--no-data');
     expect(await cli.json(0, 'backups', 'verify', '--data')).toMatchObject({
       restate: { branches: [{ state: 'replaced', restorePoints: 1 }, { state: 'current' }] },
     });
@@ -102,7 +102,7 @@ describeWith('s3', 'without any copy of a volume', () => {
     expect(await assess()).toMatchObject({
       restoreTime: { measurements: [{ source: 'restore' }, slow] },
       findings: expect.arrayContaining(tooSlow),
-      next: { command: expect.stringContaining('backup --follow --data') },
+      next: { command: expect.stringContaining('backup --follow') },
     });
     expect((await cli.run(['assess'])).stdout).toMatch(/Restore +WARN/);
     follower = new DataFollowerProcess(cli.file('vlog-dr.yaml'), '--metrics-port', '0');

@@ -42,7 +42,7 @@ describeWith('s3', 'metadata in an object store', () => {
 
     await rebuiltUnderLoad(sandbox, () => empty(s3, bucket));
 
-    await cli.must(0, 'backup');
+    await cli.must(0, 'backup', '--no-data');
     await sandbox.startJobs();
     const truth = await sandbox.chains();
     await cli.must(0, 'sandbox', 'kill', ...names);

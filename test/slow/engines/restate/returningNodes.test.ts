@@ -49,7 +49,7 @@ test('a node that was started once without its volume returns with its own data 
 test('nodes that all restart at new addresses are recognized, and a rebuild lets them find each other', async () => {
   const { cli, names } = sandbox;
   await sandbox.applied();
-  await cli.must(0, 'backup');
+  await cli.must(0, 'backup', '--no-data');
   const truth = await sandbox.chains();
   await cli.must(0, 'sandbox', 'kill', ...names);
   const ports = await freePorts(names.length);

@@ -30,7 +30,7 @@ describe.each(listWriters('moments'))('the archive that %s wrote', (release) => 
   test('restores the latest moment, from an open period of a restored cluster', async () => {
     const { operator, written } = await start(release, 'moments');
     await expectRestored(operator, written, 'latest');
-    await operator.run('backups verify --data');
+    await operator.run('backups verify');
   });
 
   test('restores an early moment of the replaced cluster, with --append-first', async () => {
@@ -50,7 +50,7 @@ describe.each(listWriters('rotated-keys'))('the repository whose keys %s rotated
     const { operator, written } = await start(release, 'rotated-keys');
     expect(await operator.json('keys list')).toMatchObject({ isSigned: true, unused: [] });
     await expectRestored(operator, written, 'latest');
-    await operator.run('backups verify --data');
+    await operator.run('backups verify');
   });
 
   test('restores a restore point that the revoked key has signed', async () => {

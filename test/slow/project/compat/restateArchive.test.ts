@@ -38,7 +38,7 @@ for (const release of WRITERS)
       await until('the empty node', async () =>
         (await operator.run('assess', 3, 4, 5)).stdout.includes('restore'),
       );
-      if (to === 'latest') await operator.run('backups verify --data');
+      if (to === 'latest') await operator.run('backups verify');
 
       expect(await operator.json(`restore --to ${to} --apply --yes`)).toMatchObject({ verdict: 'proven' });
       expect(await until('the partitions', node.read)).toEqual(contents);

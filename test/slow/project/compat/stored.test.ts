@@ -40,7 +40,7 @@ describe.each(RELEASES)('data stored by %s', (release) => {
     const operator = await startFixture(release, 'metastore-lost');
     expect((await operator.json(REBUILD)).results).toMatchObject([{ verdict: 'proven', writable: true }]);
     await expectAllEntries(operator);
-    const { logs } = await operator.json('backups verify --data');
+    const { logs } = await operator.json('backups verify');
     expect(logs[0].problems).toEqual([]);
     expect(logs[0].data.objects).toBeGreaterThan(0);
     // The first release had no restore points.

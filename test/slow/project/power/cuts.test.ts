@@ -36,9 +36,9 @@ describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cu
       await site.must('reconfigure 1 --apply --yes');
       await site.expectAcknowledged();
     }
-    await site.must('backup --data');
+    await site.must('backup');
     await site.cutAndBoot();
-    await site.must('backups verify --data');
+    await site.must('backups verify');
   });
 
   test('after a seal leaves the loglet sealed', async () => {

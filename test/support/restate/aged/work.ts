@@ -45,7 +45,7 @@ function requireWhole({ time }: SteadySite, report: ArchiveReport | undefined): 
     throw new Error('the archive is not restorable from its beginning to its end');
 }
 
-/** Runs the tasks of `backup --follow --data`, and holds back its prunes and checks to count them apart. */
+/** Runs the tasks of `backup --follow`, and holds back its prunes and checks to count them apart. */
 async function follow(site: SteadySite, done: (part: string) => void): Promise<void> {
   const { connection, repository, time } = site;
   const events: FollowEvent[] = [];

@@ -59,7 +59,7 @@ async function prepare(sandbox: RestateSandbox, scenario: Scenario, disks: strin
     await sandbox.cluster.setReplication({ log: { node: 2 }, partition: { node: 3 } });
   await awaitReplicas(sandbox);
   await sandbox.settled();
-  if (scenario.hasBackup) await sandbox.cli.must(0, 'backup');
+  if (scenario.hasBackup) await sandbox.cli.must(0, 'backup', '--no-data');
   if (scenario.store === 'etcd') {
     const endpoint = `http://127.0.0.1:${sandbox.state.metaStore.members[0].port}`;
     await run('etcdctl', ['--endpoints', endpoint, 'snapshot', 'save', join(disks, ETCD_SNAPSHOT)]);

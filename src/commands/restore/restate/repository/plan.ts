@@ -91,7 +91,7 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
       plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
     const isWhole = isServing && !isPaused && !needsAttention(restored.application);
     const backUp =
-      copy || plan.point ? nextCommand('restore-point create') : nextCommand('backup', '--follow', '--data');
+      copy || plan.point ? nextCommand('restore-point create') : nextCommand('backup', '--follow');
     const adopt = `set \`cluster.fingerprint\` to "${restored.fingerprint}" in ${connection.config.file}.`;
     const next = !restored.configUpdated ? adopt : isWhole && restored.backedUp ? backUp : undefined;
     return {

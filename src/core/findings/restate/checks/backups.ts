@@ -19,8 +19,8 @@ import type { RestateState } from '../clusterState.ts';
  */
 const GAP_CRITICAL_MS = 86_400_000;
 const UNTIL_NEW_BASE = 'No later moment can be restored until the follower takes a new base.';
-const FOLLOW = nextCommand('backup', '--follow', '--data');
-const BACK_UP = nextCommand('backup', '--data');
+const FOLLOW = nextCommand('backup', '--follow');
+const BACK_UP = nextCommand('backup');
 
 const archiveGap: Check<RestateState> = (state) => {
   const { archive } = state;
@@ -82,7 +82,7 @@ const archiveBehind: Check<RestateState> = (state) => {
   const message =
     `The record archive is ${durationText(archive.lagSeconds * 1_000)} behind the cluster. A restore ` +
     'would lose the work since then. Check that the follower is running, and read its alarms. ' +
-    'If you have stopped it permanently, run `vlog-dr backup --data --stop-following`.';
+    'If you have stopped it permanently, run `vlog-dr backup --stop-following`.';
   return advise(state, { code: 'ARCHIVE_BEHIND', message });
 };
 
@@ -90,8 +90,8 @@ const archiveMissing: Check<RestateState> = (state) => {
   if (state.archivedPredecessor === undefined) return [];
   const message =
     `No follower has archived this cluster since it replaced cluster ${state.archivedPredecessor}, so a restore ` +
-    'would lose its new work. Start `vlog-dr backup --follow --data`. ' +
-    'If you no longer want a follower, run `vlog-dr backup --data --stop-following`.';
+    'would lose its new work. Start `vlog-dr backup --follow`. ' +
+    'If you no longer want a follower, run `vlog-dr backup --stop-following`.';
   return advise(state, { code: 'ARCHIVE_MISSING', message });
 };
 
@@ -107,7 +107,7 @@ const archiveDamaged: Check<RestateState> = (state) => {
   );
   const isIntact = range !== undefined && range.history === newest?.number && !endsAtHole;
   if (isIntact && range.until >= (newest.completeUntil ?? 0))
-    return { code: 'ARCHIVE_DAMAGED', message, next: nextCommand('backups verify', '--data') };
+    return { code: 'ARCHIVE_DAMAGED', message, next: nextCommand('backups verify') };
   const reach = range ? `No moment after ${momentText(range.until)}` : 'No moment';
   const remedy = 'A new backup replaces the objects that the cluster can still supply.';
   return advise(state, {
@@ -141,7 +141,7 @@ export function findSlowRestore(time: Assessment['restoreTime']): Finding | unde
   return { code: 'RESTORE_TOO_SLOW', message: describeMissedObjective(time, time.objectiveMs) };
 }
 
-const registersBackup: Check<RestateState> = ({ saved, archive, archivedPredecessor, copyOf }) => {
+const registersBackup: Check<RestateState> = ({ saved, copyOf }) => {
   if (copyOf !== undefined) {
     const message = `These nodes are a staging copy of cluster ${copyOf}, so they are not backed up.`;
     return { code: 'BACKUP_MISSING', severity: 'info', message };
@@ -153,20 +153,17 @@ const registersBackup: Check<RestateState> = ({ saved, archive, archivedPredeces
     const message = `The newest backup in ${problem.url} is damaged. Older backups were not checked.`;
     return { code: 'SNAPSHOT_BROKEN', message };
   }
-  // A follower without `--data` would clear this finding, but leave the new records unarchived.
-  const wasArchived = archivedPredecessor !== undefined || (archive !== undefined && isFollowed(archive));
-  const next = wasArchived ? FOLLOW : nextCommand('backup', '--follow');
   if (lastVersion === null) {
     const message =
       `There is no backup of the registers: ${SCHEMA} (your deployments) and the cluster's features ` +
       'may not be fully recoverable without a backup.';
-    return { code: 'BACKUP_MISSING', message, next };
+    return { code: 'BACKUP_MISSING', message, next: FOLLOW };
   }
   if (without.length === 0) return [];
   return {
     code: 'BACKUP_BEHIND',
     message: `The newest backup is older than ${listed(registersIn(without))}.`,
-    next,
+    next: FOLLOW,
   };
 };
 

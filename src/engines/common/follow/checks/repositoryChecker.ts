@@ -184,7 +184,7 @@ export class RepositoryChecker {
     if (older.length === 0) return;
     const message =
       `Older backups in ${repository.url} are affected: ` +
-      `${describeFirst(older)} Run \`vlog-dr backups verify --data\` to see what can still be restored.`;
+      `${describeFirst(older)} Run \`vlog-dr backups verify\` to see what can still be restored.`;
     alarms.once('olderBackupDamaged', null, message);
   }
 

@@ -124,7 +124,7 @@ export function assess(site: Site) {
   return assessCluster(site.open());
 }
 
-/** Starts `backup --follow --data`. `isHealthy` is the answer of its `/health` route. */
+/** Starts `backup --follow`. `isHealthy` is the answer of its `/health` route. */
 export function follow(site: Site, values: Record<string, unknown>) {
   const interrupt = new AbortController();
   let health = () => false;

@@ -83,7 +83,7 @@ export async function work(estate: Estate, cluster = estate.production): Promise
 export const appendOnly: Step = (estate) => appendEntries(estate, estate.production);
 
 export async function backUpData(estate: Estate, { site }: Generation): Promise<boolean> {
-  const problem = describeFailure('backup --data', await run(site, 'backup', { data: true }));
+  const problem = describeFailure('backup', await run(site, 'backup', { data: true }));
   return checkStep(estate, CAN_BACK_UP, problem);
 }
 
@@ -132,7 +132,7 @@ export async function prune(estate: Estate, cluster = estate.production, days = 
   if (result?.logs.some(({ data }) => data?.length > 0)) world.note('own entries pruned');
 }
 
-/** A quiet log gets one small object from each scheduled `backup --data`. */
+/** A quiet log gets one small object from each scheduled `backup`. */
 async function trickle(estate: Estate, objects: number): Promise<void> {
   const { world, production } = estate;
   const { site, record } = production;
@@ -180,7 +180,7 @@ export const rotateKey: Step = async (estate) => {
   const isRevoked = outcomes.every(({ exit }) => exit === 0);
   if (isRevoked) access.keys = { ...keys, trusted: [next] };
   world.note(isRevoked ? 'key revoked' : 'revocation refused');
-  await run(production.site, 'backup');
+  await run(production.site, 'backup', { data: false });
 };
 
 /** The steps that `keys rotate --encryption` prints. */
@@ -190,5 +190,5 @@ export const rotateIdentity: Step = async ({ world, access, production, staleKey
   staleKeys.push(keys);
   access.keys = { ...keys, identity: keys.identity + 1 };
   world.note('identity rotated');
-  await run(production.site, 'backup');
+  await run(production.site, 'backup', { data: false });
 };

@@ -81,8 +81,7 @@ describeWith('zookeeper', 'a log on a ZooKeeper server that loses data', () => {
     await apply(0, 'log', 'dismiss', '1');
     await sandbox.here(0, ['log', 'append', '1', '--exported'], lost);
     expect(await read()).toEqual(['a', 'b', 'c', 'd', 'new', 'lost']);
-    for (const command of ['backup --data', 'backups verify', 'verify'])
-      await sandbox.here(0, command.split(' '));
+    for (const command of ['backup', 'backups verify', 'verify']) await sandbox.here(0, command.split(' '));
   });
 
   test('takes appends again after the server has lost all its data', async () => {
