@@ -111,7 +111,7 @@ export interface Log {
    * Returns the position after the last entry. Every entry that was acknowledged before the call is below it.
    */
   checkTail(): Promise<bigint>;
-  /** Permanently deletes all entries below a position. */
+  /** Permanently deletes all entries below a position. It first waits up to ten seconds for a follower to archive them. */
   trim(before: bigint): Promise<void>;
   /**
    * Seals the last loglet and continues in a new one, for example to leave a slow server. Appends wait in the

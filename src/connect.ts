@@ -5,6 +5,7 @@ import { parseLogId } from './cli/options.ts';
 import { unattendedPrompter } from './cli/terminal/prompter.ts';
 import { DrError } from './core/errors.ts';
 import { type LogId, serverId } from './core/ids.ts';
+import { awaitArchived } from './engines/native/archive/beforeTrim.ts';
 import { newLogIn, type Cluster as Servers } from './engines/native/cluster.ts';
 import { connect as connectTo } from './engines/native/connect.ts';
 import { openLog } from './engines/native/connection.ts';
@@ -186,7 +187,8 @@ class ConnectedLog implements api.Log {
   async trim(before: bigint): Promise<void> {
     await this.#calls.run(async () => {
       // Trimming based on an outdated register would delete entries by mistake.
-      await currentRegister(this.#cluster, this.name);
+      const { trimPoint } = await currentRegister(this.#cluster, this.name);
+      if (before > trimPoint) await awaitArchived(this.#cluster, this.name, before);
       await this.#log.trim(before);
     });
   }

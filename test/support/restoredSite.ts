@@ -193,11 +193,11 @@ export class RestoredSite {
     ).plan;
   }
 
-  /** Expects the question that a configuration with a replaced id gets, and answers it with the only replacement. */
+  /** Expects the question that a configuration with a replaced id gets, and answers it with the last replacement. */
   async restoreReplacement() {
     const { histories } = await this.plan().catch((error) => error);
-    expect(histories.map((one) => one.clusterId === this.configured)).toEqual([true, false]);
-    return await this.restore('latest', { from: histories[1].clusterId });
+    expect(histories[0].clusterId).toBe(this.configured);
+    return await this.restore('latest', { from: histories.at(-1).clusterId });
   }
 
   async apply(plan, wrap?) {

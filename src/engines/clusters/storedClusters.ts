@@ -4,7 +4,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { ignoreDrError } from '../../core/errors.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { clusterId } from '../../core/ids.ts';
-import { listUndecided } from '../../core/native/lineage/history.ts';
+import { isNewCluster, listInDoubt, listUndecided } from '../../core/native/lineage/history.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
 import { clustersIn, loadConfig, type SavedConfig } from '../../repository/identity.ts';
 import type { Repository } from '../../repository/repository.ts';
@@ -29,6 +29,8 @@ export interface StoredCluster {
   readonly replacement?: string;
   /** Only if the repository has several clusters: its origin and its last moment. */
   readonly description?: string;
+  /** Native only: the addresses of the LogServers in the saved configuration. */
+  readonly addresses?: readonly string[];
   /** Restate only: the nodes in the newest backup. */
   readonly nodes?: NodesConfiguration;
 }
@@ -46,7 +48,8 @@ export async function listClusters(
     // An invalid configuration of one cluster must not prevent the recovery of another.
     const config =
       saved && (await ignoreDrError(() => parseConfigText(saved.text, 'the saved configuration')));
-    return { driver: 'native', id, ...omitUndefined({ saved, name: config?.cluster.name }) };
+    const addresses = config?.driver === 'native' ? config.logServers.map(({ url }) => url) : undefined;
+    return { driver: 'native', id, ...omitUndefined({ saved, name: config?.cluster.name, addresses }) };
   });
   const listRestate = async (): Promise<StoredCluster[]> => {
     const named = (await backups.clusters()).filter((one) => String(one) === wanted);
@@ -83,11 +86,16 @@ async function followReplacements(
   const originals = current.filter((id) => !lineage.isCopy(id));
   const isNamed = (id: ClusterId): boolean => wanted.name !== undefined && byId.get(id)?.name === wanted.name;
   const copies = current.filter((id) => !originals.includes(id) && isConfigured(id));
+  // A cluster that took over the servers of its predecessor, or has outlived it by a week, was no rehearsal.
+  const mayBeRehearsal = (id: ClusterId, replaced: ClusterId): boolean =>
+    isNewCluster(lineage.findRestore(id)?.restoredAt, observed.clusters.get(id)?.lastAt ?? 0) &&
+    byId.get(id)?.addresses?.some((url) => !byId.get(replaced)?.addresses?.includes(url)) === true;
   const offered =
     originals.length === 0
       ? copies
       : [
           ...originals,
+          ...listInDoubt(observed, originals, mayBeRehearsal).filter(isConfigured),
           ...listUndecided(observed, originals).map(findConfigured),
           ...(originals.some(isNamed) ? [] : copies.filter(isNamed)),
         ];

@@ -149,7 +149,7 @@ describe('the backup after a recovery', () => {
   it.each(backups)('$id: succeeds even if a chain has changed since', async (playbook) => {
     const cluster = changing();
     const { outcome } = await walked({ playbook, runner: cluster.runner(), events: [] });
-    expect([outcome, cluster.ran]).toEqual(['done', ['backup']]);
+    expect([outcome, cluster.ran]).toEqual(['done', ['backup --no-data']]);
   });
 
   const native = backups.filter(({ drivers }) => drivers.includes('native'));
@@ -161,7 +161,7 @@ describe('the backup after a recovery', () => {
       code: 'E_STEP_FAILED',
     });
     await walked({ playbook, runner: cluster.runner(), events });
-    expect(cluster.ran).toEqual(['backup']);
+    expect(cluster.ran).toEqual(['backup --no-data']);
   });
 });
 

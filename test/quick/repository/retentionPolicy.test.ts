@@ -44,8 +44,14 @@ test('an option shortens only its own limit, with a warning', async () => {
 
 test('the default is stored if it would delete none of the existing backups', async () => {
   const sample = await SampleArchive.filled();
-  expect(await startFollower(sample, {}).read()).toMatchObject({ keepMs: DAY, keep: 100 });
-  expect(await startFollower(sample, {}, 9 * DAY).read()).toMatchObject({ keepMs: DAY });
+  expect(await startFollower(sample, {}).read()).toMatchObject({ keepMs: 7 * DAY, keep: 100 });
+  expect(await startFollower(sample, {}, 9 * DAY).read()).toMatchObject({ keepMs: 7 * DAY });
+});
+
+test('a repository that has stored the default of an earlier release keeps it', async () => {
+  const sample = await SampleArchive.filled();
+  await startFollower(sample, { keepPointsForMs: DAY }).read();
+  expect(await startFollower(sample, {}).read()).toMatchObject({ keepMs: DAY });
 });
 
 test('older backups without a stored retention are all kept until an option sets one', async () => {

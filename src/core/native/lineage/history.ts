@@ -32,7 +32,7 @@ export interface HistoryObservation {
   readonly clusters: ReadonlyMap<ClusterId, ObservedCluster>;
   /** Present if the configured cluster shares its name with another one, and was neither restored nor declared a new start. */
   readonly unlinked?: { readonly clusterId: ClusterId; readonly firstBackupAt: number | undefined };
-  /** The replacements of the configured cluster that the operator has declared production. */
+  /** The replacements that the operator has declared production. */
   readonly declared?: readonly ClusterId[];
 }
 
@@ -48,23 +48,43 @@ export function chooseHistory(observed: HistoryObservation): ClusterId[] {
 }
 
 /**
- * Adds the configured cluster to the choice, although it was replaced. A restore writes its new id into the configuration
- * that it was given, so this one is either out of date, or belongs to a production that was down during a rehearsal.
+ * Adds the replaced clusters that the configuration may stand for. A restore writes its new id into the configuration that
+ * it was given, so one with a replaced id is either out of date, or belongs to a production that was down during a rehearsal.
  */
 export function withConfigured(observed: HistoryObservation, offered: readonly ClusterId[]): ClusterId[] {
-  const { lineage, clusters, destination, declared = [] } = observed;
-  const configured = findConfigured(observed);
-  const own = configured && clusters.get(configured);
-  if (!own?.hasCuts || offered.includes(own.clusterId)) return [...offered];
-  const hasOtherEntries = (id: ClusterId): boolean => {
-    const { source, point } = lineage.findRestore(id) ?? {};
-    return clusters.get(id)?.hasCuts === true || source !== own.clusterId || (point?.at ?? 0) < own.lastAt;
-  };
-  const isSettled = (id: ClusterId): boolean => id === destination.clusterId || declared.includes(id);
-  const isInDoubt = lineage
-    .listAllReplacements(own.clusterId)
-    .some((id) => offered.includes(id) && !isSettled(id) && hasOtherEntries(id));
-  return isInDoubt ? [own.clusterId, ...offered] : [...offered];
+  const own = observed.lineage.withReplacements(listOf(findConfigured(observed)));
+  const isSettled = (id: ClusterId): boolean => id === observed.destination.clusterId;
+  const inDoubt = listInDoubt(observed, offered, (id, replaced) => own.includes(replaced) && !isSettled(id));
+  return [...inDoubt.reverse(), ...offered];
+}
+
+/**
+ * Lists the clusters that the `offered` ones have replaced, if those restores may have been rehearsals while production was
+ * down. That is ruled out if the operator has declared a replacement production, or if `mayBeRehearsal` denies it.
+ */
+export function listInDoubt(
+  { lineage, clusters, declared = [] }: HistoryObservation,
+  offered: readonly ClusterId[],
+  mayBeRehearsal: (replacement: ClusterId, replaced: ClusterId) => boolean,
+): ClusterId[] {
+  const visited = new Set(offered);
+  const found: ClusterId[] = [];
+  let differs = false;
+  for (const id of visited) {
+    const restore = lineage.findRestore(id);
+    if (restore === undefined || declared.includes(id)) continue;
+    for (const { clusterId } of restore.replaces) {
+      if (visited.has(clusterId) || !mayBeRehearsal(id, clusterId)) continue;
+      visited.add(clusterId);
+      const { hasCuts = false, lastAt = 0 } = clusters.get(clusterId) ?? {};
+      // The choice does not matter as long as both have the same entries.
+      differs ||=
+        clusters.get(id)?.hasCuts === true ||
+        (hasCuts && (restore.source !== clusterId || restore.point.at < lastAt));
+      if (hasCuts && differs) found.push(clusterId);
+    }
+  }
+  return found;
 }
 
 function chooseByRecords(observed: HistoryObservation): ClusterId[] {

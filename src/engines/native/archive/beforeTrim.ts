@@ -1,6 +1,8 @@
 import { asFailure } from '../../../core/errors.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
+import { MAX_LAG_MS } from '../../../core/restate/restore/archiveReport.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
+import { viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
 import { newestFirst } from '../../../repository/native/moments/moments.ts';
 import {
   type ArchiveLocation,
@@ -25,7 +27,11 @@ export async function awaitArchived(
   if (archive === undefined) return;
   const location = archive.withRepository(withCatalogue(archive.repository, clock));
   const observe = () =>
-    waitAtMost(clock, SCHEDULE.forMs, isArchived(location, logId, trimPoint).catch(asFailure));
+    waitAtMost(
+      clock,
+      SCHEDULE.forMs,
+      isArchived(location, logId, { end: trimPoint, now: clock.now() }).catch(asFailure),
+    );
   const outcome = await pollUntil(clock, SCHEDULE, observe, (result) => result !== false);
   if (outcome === true) return;
   reporter.warn(
@@ -35,14 +41,24 @@ export async function awaitArchived(
   );
 }
 
-/** Also true if no follower is expected to archive the log. */
-async function isArchived(archive: ArchiveLocation, logId: LogId, end: Position): Promise<boolean> {
+/**
+ * Also true if no follower is expected to archive the log. An application may trim often, so it is not made to wait
+ * for a follower that is down.
+ */
+async function isArchived(
+  archive: ArchiveLocation,
+  logId: LogId,
+  { end, now }: { readonly end: Position; readonly now: number },
+): Promise<boolean | 'follower is down'> {
   const periods = await listRecentPeriods(archive);
   const [newest] = newestFirst(periods);
   if (!newest?.isFollowed) return true;
   if ((await listBatchedSpans(archive, periods)).some((span) => span.logId === logId && span.to >= end))
     return true;
-  return [...(await listStored(archive, logId)).values()].some(({ objects }) =>
-    objects.some(({ to }) => to >= end),
-  );
+  const stored = [...(await listStored(archive, logId)).values()];
+  if (stored.some(({ objects }) => objects.some(({ to }) => to >= end))) return true;
+  if (now - newest.lastAt <= MAX_LAG_MS) return false;
+  // While another log is in trouble, the follower records only incomplete moments.
+  const [incomplete] = newestFirst(await listRecentPeriods(viewIncomplete(archive)));
+  return now - (incomplete?.lastAt ?? 0) > MAX_LAG_MS && 'follower is down';
 }

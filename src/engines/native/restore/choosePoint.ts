@@ -141,6 +141,8 @@ async function chooseCut(histories: Histories, selector: Selector): Promise<Foun
   const all = searches.filter(hasCut);
   const possible = all.map(({ history }) => history);
   if (possible.length > 1) throw await ambiguous(histories, selector.text, possible);
+  if (all[0] !== undefined && selector.kind === 'point')
+    await assertNotRehearsed(histories, selector, all[0]);
   if (all[0] !== undefined) return all[0];
   if (selector.kind !== 'point') {
     // If all cuts of the configured cluster are untrusted, it is not among the offered ones.
@@ -153,6 +155,15 @@ async function chooseCut(histories: Histories, selector: Selector): Promise<Foun
   }
   const cut = requireNative(await points.find(selector.text, from && offered[0]));
   return { history: cut.cluster.id, cut, searched: new Map() };
+}
+
+/** A rehearsal may have given its own point a name that production uses too. */
+async function assertNotRehearsed(histories: Histories, { text }: Selector, { cut }: Found): Promise<void> {
+  const choices = await listOffered(histories);
+  const [earliest] = choices;
+  if (earliest === undefined || choices.length === (await listOffered(histories, true)).length) return;
+  if (histories.lineage.listAllReplacements(earliest).includes(cut.cluster.id))
+    throw await ambiguous(histories, text, choices);
 }
 
 function hasCut(search: HistorySearch): search is Found {

@@ -4,6 +4,7 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
+import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { previewLatest } from '../../../../src/engines/native/restore/choosePoint.ts';
 import { AmbiguousHistory } from '../../../../src/engines/native/restore/lineage/chooseHistory.ts';
 import { declareProduction } from '../../../../src/engines/native/restore/recordRestore.ts';
@@ -108,6 +109,56 @@ test('an idle old cluster that is stopped after a move does not come back', asyn
   expect(await moved.codes()).not.toContain('RESTORED_ELSEWHERE');
   old.lose();
   expect(await old.restoreReplacement()).toBe('an');
+});
+
+describe('after a rehearsal without --as-copy, during which production was down', () => {
+  async function rehearse(site: RestoredSite) {
+    const rehearsal = await site.beside();
+    await rehearsal.restore('latest', { from: site.configured });
+    await rehearsal.archive('t');
+    site.lose();
+    return rehearsal;
+  }
+
+  test('the name of a point that only the rehearsal has created does not select it', async () => {
+    const { site } = await production();
+    await createNativePoint((await rehearse(site)).open(), 'nightly');
+    await expect(site.plan('nightly')).rejects.toBeInstanceOf(AmbiguousHistory);
+  });
+
+  test('a configuration from before an earlier restore is offered production too', async () => {
+    const { site } = await production();
+    site.lose();
+    await site.restore();
+    await site.archive('c');
+    const current = site.configured;
+    const rehearsal = await rehearse(site);
+    site.configured = CLUSTER_ID;
+    const { histories } = await site.plan().catch((error) => error);
+    expect(histories.map((one) => one.clusterId)).toEqual([CLUSTER_ID, current, rehearsal.configured]);
+  });
+
+  test('init offers both configurations, until the replacement has run for a week', async () => {
+    const { site } = await production();
+    const rehearsal = await rehearse(site);
+    const { repository, clock } = site.world;
+    for (const [index, one] of [site, rehearsal].entries()) {
+      const config = {
+        cluster: { name: 'test', id: one.configured },
+        metaStore: { kind: 'file', dir: 'meta' },
+        logServers: [{ id: 's1', url: `http://127.0.0.1:700${index}`, location: 'eu/a/1' }],
+        nodesetSize: 1,
+        minNodesetSize: 1,
+      };
+      await one.open().cluster.snapshots.saveConfig(JSON.stringify(config));
+    }
+    const list = async () =>
+      (await listClusters(new SetBackups({ repository, clock, writtenBy: 'a test' }))).map(({ id }) => id);
+    expect((await list()).sort()).toEqual([site.configured, rehearsal.configured].sort());
+    await clock.sleep(8 * DAY_MS);
+    await rehearsal.archive('u');
+    expect(await list()).toEqual([rehearsal.configured]);
+  });
 });
 
 /** Both clusters have new entries. */

@@ -46,7 +46,7 @@ describe('records that only one node has', () => {
   });
 });
 
-test('a rebuild that goes on after its only current disk was taken back too remembers the later records', () => {
+test('a rebuild that continues after its only current disk was taken back too remembers the later records', () => {
   const given = { sets: [BACKUP], observed: JOINED, stored: storedOn('open 9/9', 'open 9/9', 'open 9/9') };
   const judge = (tail: bigint) => rebuilt({ ...given, seenTails: [{ logletId: '0_0', tail }] }).verdict;
   expect([judge(9n), judge(10n)]).toEqual(['proven', 'unproven']);

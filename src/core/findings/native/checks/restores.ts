@@ -22,8 +22,9 @@ export function describeReplacement({
 }: Pick<Restore, 'clusterId' | 'restoredAt' | 'point'>): string {
   return (
     `A restore has replaced this cluster: cluster ${clusterId} was restored at ${momentText(restoredAt)} to the ` +
-    `moment ${formatTime(point.at)}, and does not get the entries that are appended here. If it is production now, ` +
-    'move the remaining clients to it, and stop this cluster. If it was only a rehearsal, run `vlog-dr backup --as-production` with this configuration.'
+    `moment ${formatTime(point.at)}, and does not get the entries that are appended here. If that cluster is production now, ` +
+    'move the remaining clients to it, and stop this one. If your applications use THIS cluster, and that restore was only a rehearsal, ' +
+    'run `vlog-dr backup --as-production` with this configuration.'
   );
 }
 

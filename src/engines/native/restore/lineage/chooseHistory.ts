@@ -61,7 +61,7 @@ export async function observeHistories(
     await (connected.length === 0 || connected.includes(id) ? observe() : ignorePortError(observe, 'denied'));
   }
   const declared: ClusterId[] = [];
-  for (const clusterId of own.flatMap((id) => lineage.listAllReplacements(id)))
+  for (const clusterId of listed ?? own.flatMap((id) => lineage.listAllReplacements(id)))
     if (await isDeclared({ repository, clusterId })) declared.push(clusterId);
   const observed = { reader, destination, lineage, clusters, declared };
   const toMeasure = listToMeasure(observed);
@@ -117,7 +117,9 @@ export class AmbiguousHistory extends DrError {
     const lines = histories.map(({ clusterId, description }) => `\n  --from ${clusterId}: ${description}`);
     super('E_USAGE', {
       message: `${problem}${lines.join('')}`,
-      hint: 'Repeat the command with the --from option of the history that your applications were using.',
+      hint:
+        'Repeat the command with the --from option of the history that your applications were using. ' +
+        'For a rehearsal or a staging copy, also pass --as-copy.',
       context: { histories },
     });
     this.histories = histories;

@@ -1,0 +1,104 @@
+import { rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { connect } from '../../../../src/connect.ts';
+import { CliSandbox } from '../../../support/cli.ts';
+import { FollowerProcess } from '../../../support/follower.ts';
+import { Spoiler } from '../../../support/spoiledRepository.ts';
+
+const SERVERS = ['s1', 's2', 's3'];
+const unfolded = (text: string): string => text.replace(/\s+/g, ' ');
+
+/** Starts a cluster with two logs, and replaces the sandbox's configuration with one from `init`. */
+async function start() {
+  const sandbox = await CliSandbox.up('--servers', '3', '--logs', '2');
+  onTestFinished(() => sandbox.down());
+  const { logServers, metaStore } = await sandbox.json(0, 'sandbox', 'status');
+  const repository = `${sandbox.dir}.repo`;
+  await sandbox.must(
+    0,
+    ...['init', '--name', 'orders', '--address', logServers[0].url, '--metastore', metaStore.endpoints[0]],
+    ...logServers.slice(1).flatMap(({ id, url }) => ['--server', `${id}=${url}`]),
+    ...['--repository', `file://${repository}`, '--out', sandbox.file('made.yaml')],
+  );
+  await rename(sandbox.file('made.yaml'), sandbox.file('vlog-dr.yaml'));
+  for (const log of ['1', '2']) await sandbox.here(0, ['log', 'append', log], 'a\nb\nc\n');
+  const overwrite = async (pattern: RegExp): Promise<void> => {
+    const keys = await new Spoiler(repository, 1).list(pattern);
+    expect(keys).not.toEqual([]);
+    for (const key of keys) await writeFile(join(repository, key), Buffer.alloc(200));
+  };
+  return { sandbox, overwrite };
+}
+
+test('without any option, a backup of two busy logs brings back every earlier entry after a total loss', async () => {
+  const { sandbox } = await start();
+  const cluster = await connect({ config: sandbox.file('vlog-dr.yaml') });
+  const acknowledged = { 1: 3, 2: 3 };
+  let isBusy = true;
+  const writers = ['1', '2'].map(async (name) => {
+    while (isBusy) {
+      await cluster.log(name).append(Buffer.from(`entry ${acknowledged[name]}`));
+      acknowledged[name] += 1;
+    }
+  });
+  await expect.poll(() => Math.min(...Object.values(acknowledged)), { timeout: 60_000 }).toBeGreaterThan(10);
+  const before = { ...acknowledged };
+  await sandbox.must(0, 'backup').finally(() => {
+    isBusy = false;
+  });
+  await Promise.all(writers);
+  await cluster.close();
+  expect(await sandbox.here(0, ['backups', 'list'])).toContain('--retention 7d');
+
+  await sandbox.must(0, 'sandbox', 'wipe', ...SERVERS);
+  await sandbox.must(0, 'sandbox', 'start', ...SERVERS);
+  await sandbox.must(0, 'sandbox', 'lose-metastore');
+  await sandbox.must(0, 'restore', '--to', 'latest', '--apply', '--yes');
+  for (const name of ['1', '2'])
+    expect(await sandbox.here(0, ['log', 'read', name])).toContain(`entry ${before[name] - 1}\n`);
+});
+
+test('the checks read the data, and say so if it was not saved or not read', async () => {
+  const { sandbox, overwrite } = await start();
+  await sandbox.must(0, 'backup', '--no-data');
+  const assessed = unfolded(await sandbox.here(0, ['assess']));
+  expect(assessed).toContain('Backup WARN only the metadata');
+  expect(assessed).toContain('Total loss WARN would cost every entry (6 now)');
+  expect(await sandbox.here(0, ['backups', 'verify'])).toContain('NO ENTRY');
+  expect(await sandbox.here(3, ['backups', 'test-restore'])).toContain('NO ENTRY WAS RESTORED');
+
+  await sandbox.must(0, 'backup');
+  expect(await sandbox.here(0, ['backups', 'test-restore'])).toContain('every entry was read back');
+  await overwrite(/\.entries$/);
+  expect(await sandbox.here(0, ['backups', 'verify', '--no-data'])).toContain('entries not read');
+  expect(await sandbox.json(0, 'backups', 'test-restore', '--no-data')).toMatchObject({ isDataUnread: true });
+  expect((await sandbox.run(['backups', 'test-restore'])).code).toBe(4);
+  expect(await sandbox.here(3, ['assess'])).toContain('TEST_RESTORE_FAILED');
+  await sandbox.must(3, 'backups', 'verify');
+});
+
+test('a test restore reads the entries of a backup that has no moment', async () => {
+  const { sandbox, overwrite } = await start();
+  expect(await sandbox.here(0, ['backup', '--log', '1,2'])).toContain('does not include this backup');
+  await overwrite(/\.entries$/);
+  await sandbox.must(4, 'backups', 'test-restore');
+});
+
+test("the library's trim lets the follower archive the entries first", async () => {
+  const { sandbox } = await start();
+  const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'));
+  onTestFinished(() => follower.kill());
+  await expect
+    .poll(async () => (await sandbox.run(['assess'])).stdout, { timeout: 60_000 })
+    .toMatch(/^Archive/m);
+  const cluster = await connect({ config: sandbox.file('vlog-dr.yaml') });
+  onTestFinished(() => cluster.close());
+  const log = cluster.log('1');
+  for (let round = 0; round < 3; round += 1) {
+    await log.append(Buffer.from('trimmed at once'));
+    await log.trim(await log.checkTail());
+  }
+  expect(await follower.stop()).toBe(0);
+  expect(follower.events.filter(({ event }) => event === 'alarm')).toEqual([]);
+});
