@@ -87,6 +87,7 @@ export async function createApp(
     version,
     commandTable: COMMAND_TABLE,
     signal: io.signal,
+    givenCredentials: omitUndefined(credentialsIn(values, io.env)),
     config: loadOnce,
     anyConfig: loadAny,
     connectAny: async (request) => {
@@ -162,7 +163,7 @@ export async function createApp(
       return opened(await openRegisterStoreAdmin(loaded, metaStore, context));
     },
     openLogServer: async (url) => {
-      const server = await openLogServerAt(url, omitUndefined(credentialsIn(values, io.env)));
+      const server = await openLogServerAt(url, app.givenCredentials);
       defer(() => server.disconnect());
       return server;
     },

@@ -33,8 +33,11 @@ export async function createFile(
 
 /** Creates a file that a user named. Throws `E_EXISTS` rather than overwrite an existing file. */
 export async function createNewFile(path: string, content: durable.Content): Promise<void> {
-  if (await createFile(path, content, 'creator')) return;
-  throw new DrError('E_EXISTS', {
+  if (!(await createFile(path, content, 'creator'))) throw existingFileError(path);
+}
+
+export function existingFileError(path: string): DrError {
+  return new DrError('E_EXISTS', {
     message: `${path} already exists. It was not changed.`,
     hint: 'Choose another name, or move the existing file.',
     context: { path },

@@ -8,6 +8,8 @@ export interface InProcessOptions {
   readonly stdin?: string | Uint8Array;
   /** Makes stdout claim to be a terminal. */
   readonly isTerminal?: boolean;
+  /** Makes stdin claim to be a terminal, so that the command asks questions and reads `stdin` as the answer. */
+  readonly isAttended?: boolean;
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly cwd?: string;
   readonly signal?: AbortSignal;
@@ -25,7 +27,7 @@ export async function runMain(
   stdin.end(options.stdin ?? '');
   const printed = Promise.all([text(stdout), text(stderr)]);
   const code = await main(args, {
-    stdin,
+    stdin: Object.assign(stdin, { isTTY: options.isAttended === true }),
     stdout: Object.assign(stdout, { isTTY: options.isTerminal === true }),
     stderr,
     env: options.env ?? {},

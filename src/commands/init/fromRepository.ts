@@ -1,7 +1,6 @@
 import { type Cli, type Files, optionOrAnswer } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
-import { listNativeAddresses, listRestateAddresses } from '../../config/describe.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
@@ -23,7 +22,8 @@ import { selectHistory } from '../shared/selectHistory.ts';
 import { refuseUnusedFlags } from './flags.ts';
 import { listOverrides } from './overrides.ts';
 import { listNodes } from './restate.ts';
-import { completeConfig, outputFile } from './write.ts';
+import { reviewRecovered } from './review.ts';
+import { completeConfig, outputFile, refuseExistingFile } from './write.ts';
 
 /**
  * `init --from-repository`: recovers the configuration that was saved with the backups, and applies the flags
@@ -45,7 +45,8 @@ export async function initFromRepository(
     ...(await listOverrides(app, options, parseConfigText(saved, file), found.access)),
   );
   const { text, config } = completeConfig(app, options, editConfig(saved, edits));
-  await confirmContents(app, config, found.repository);
+  await refuseExistingFile(app, file);
+  await reviewRecovered(app, options, { text, config }, found.repository);
   await app.writeNewText(file, text);
   const result =
     config.driver === 'native'
@@ -103,29 +104,6 @@ async function draftFromBackup(
         ? { kind: 'builtin' }
         : { kind: 'etcd', endpoints: [await optionOrAnswer(app, options, { name: 'etcd', message })] },
     repository: access.url,
-  });
-}
-
-/**
- * Asks the operator to confirm the addresses and commands, because later commands send credentials to those
- * addresses and run those commands. Anyone with write access to an unsigned repository could have chosen
- * them.
- */
-async function confirmContents(app: Cli, config: AnyConfig, { url, signed }: Repository): Promise<void> {
-  const lines = listOf(
-    ...(config.driver === 'native' ? listNativeAddresses(config) : listRestateAddresses(config)),
-    config.repository?.endpoint && `repository endpoint ${config.repository.endpoint}`,
-  );
-  const unsigned = signed
-    ? ''
-    : ' The repository is unsigned, so anyone with write access could have written them.';
-  const message = `These addresses come from ${url}.${unsigned}\n  ${lines.join('\n  ')}`;
-  if (app.flags.yes) return app.reporter.text(message);
-  const question = `${message}\nDo these addresses belong to the cluster?`;
-  if (await app.prompter.confirm({ message: question, flag: '--yes' })) return;
-  throw new DrError('E_CONSENT_MISSING', {
-    message: 'The addresses were not confirmed. No file was written, and nothing was sent to them.',
-    hint: 'Use `vlog-dr init --address URL` to query a server that you know.',
   });
 }
 

@@ -5,12 +5,18 @@ import type { AnyConfig } from '../../config/config.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
 import { omitUndefined } from '../../core/compare.ts';
+import { existingFileError } from '../../system/files.ts';
 import type { App } from '../shared/app.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
 import { addMembers } from './members.ts';
 
 export function outputFile(app: Files, options: Options<'init'>): string {
   return app.absolute(options.text('out') ?? options.text('config') ?? 'vlog-dr.yaml');
+}
+
+/** Fails before a question is asked or another file is created, if the configuration could not be written. */
+export async function refuseExistingFile(app: Files, file: string): Promise<void> {
+  if (await app.exists(file)) throw existingFileError(file);
 }
 
 /**

@@ -53,7 +53,11 @@ async function backUpNative(): Promise<Repository> {
 }
 
 /** Runs `init` against servers and a repository in memory. */
-async function runInit(values: Readonly<Record<string, unknown>>, repository?: Repository) {
+async function runInit(
+  values: Readonly<Record<string, unknown>>,
+  repository?: Repository,
+  interactive = true,
+) {
   const seen = { file: '', text: '', warnings: [] as string[], shown: '' };
   const cluster = runningCluster(clusterRegisters(FINGERPRINT));
   const status = { serverId: SERVER.id, clusterId: fixedParts.clusterId, location: SERVER.location };
@@ -66,7 +70,8 @@ async function runInit(values: Readonly<Record<string, unknown>>, repository?: R
       warn: (text: string) => seen.warnings.push(text),
       text: (shown: string) => Object.assign(seen, { shown }),
     },
-    prompter: { text: async () => 'answer' },
+    prompter: { interactive, text: async () => 'answer', confirm: async () => true },
+    givenCredentials: {},
     absolute: (path: string) => (path.startsWith('/') ? path : `/here/${path}`),
     exists: async () => false,
     writeNewText: async (file: string, text: string) => void Object.assign(seen, { file, text }),
@@ -234,7 +239,7 @@ describe('init --from-repository', () => {
   test('chooses the restored cluster, and asks if the clusters are unrelated', async () => {
     const saved = stringify(RESTATE_CONFIG);
     const repository = await backUpRestate(saved, 99n, await backUpRestate(saved));
-    await expect(runInit({ fromRepository: URL }, repository)).rejects.toThrow('several clusters');
+    await expect(runInit({ fromRepository: URL }, repository, false)).rejects.toThrow('several clusters');
     const source = { fingerprint: String(FINGERPRINT), at: 1 };
     const origin = { fingerprint: '99', replaces: source.fingerprint, source };
     await writeOrigin(repository, { ...origin, restoredAt: Number.MAX_SAFE_INTEGER });
@@ -249,7 +254,7 @@ describe('init --from-repository', () => {
     const repository = await backUpRestate(saved, 99n, await backUpRestate(saved));
     const source = { fingerprint: String(FINGERPRINT), at: 1 };
     await writeOrigin(repository, { fingerprint: '99', replaces: source.fingerprint, source, restoredAt: 2 });
-    await expect(runInit({ fromRepository: URL }, repository)).rejects.toThrow('several clusters');
+    await expect(runInit({ fromRepository: URL }, repository, false)).rejects.toThrow('several clusters');
   });
 
   test('skips a damaged configuration, and does not save the same one twice', async () => {

@@ -1,7 +1,11 @@
-import { readFile, rm } from 'node:fs/promises';
+import { readFile, rename, rm } from 'node:fs/promises';
+import { isDeepStrictEqual } from 'node:util';
 import { Options } from '../../../cli/options.ts';
 import { initCommand } from '../../../commands/init/command.ts';
+import { unconfirmedFile } from '../../../commands/init/review.ts';
 import { clusterIdIn } from '../../../config/config.ts';
+import { parseYaml } from '../../../config/problems.ts';
+import { ignoreDrError } from '../../../core/errors.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { paths } from '../../sandbox/layout.ts';
@@ -47,14 +51,20 @@ async function setAutoProvision({ request, nodes }: RestateScene, isOn: boolean)
   await replaceFile(file, text.replace(/^auto-provision = .*$/m, `auto-provision = ${isOn}`));
 }
 
-/** Deletes the operator's configuration and journals, and runs `init --from-repository`. */
+/** Deletes the operator's configuration and journals, runs `init --from-repository`, and reviews its result. */
 async function moveToNewMachine({ request }: RestateScene, { app }: Operator): Promise<void> {
   const config = await app.anyConfig();
   const file = paths.config(request.dir);
+  const known = parseYaml(await readFile(file, 'utf8'));
   await rm(file);
   await rm(config.stateDir, { recursive: true, force: true });
   // A repository that the user has supplied may also hold the clusters of earlier drills.
   const clusterId = request.repository && clusterIdIn(config);
   const options = new Options<'init'>({ fromRepository: config.repository?.url, clusterId, out: file });
-  await initCommand({ ...app, out: { ...app.out, result: () => {} } }, [], options);
+  // The repository is unsigned and the configuration has `localRunDir`, so `init` leaves it for a review.
+  await ignoreDrError(() => initCommand(app, [], options), 'E_CONSENT_MISSING');
+  const unconfirmed = unconfirmedFile(file);
+  if (!isDeepStrictEqual(parseYaml(await readFile(unconfirmed, 'utf8')), known))
+    throw new Error(`${unconfirmed} differs from the configuration that the drill has backed up`);
+  await rename(unconfirmed, file);
 }

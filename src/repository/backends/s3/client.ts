@@ -13,6 +13,7 @@ import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
+import { findEnvironmentEndpoint } from './environment.ts';
 import { trustPrivateCa } from './privateCa.ts';
 import { EnvironmentAgent, POOL } from './proxyAgent.ts';
 
@@ -55,7 +56,7 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
  * Other addresses keep the SDK's default, because some public services refuse a bucket in the path.
  */
 function hasSelfHostedEndpoint(): boolean {
-  const endpoint = process.env.AWS_ENDPOINT_URL_S3 || process.env.AWS_ENDPOINT_URL || '';
+  const endpoint = findEnvironmentEndpoint() ?? '';
   if (!URL.canParse(endpoint)) return false;
   const { hostname, port } = new URL(endpoint);
   return port !== '' || !hostname.includes('.') || /\.(svc|local)$/.test(hostname);

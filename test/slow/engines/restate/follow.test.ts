@@ -60,8 +60,9 @@ test('the follower saves an edit of its configuration, and continues its archive
   await eventually('a complete backup', async () => (await follower.metric('backed_up')) === 1);
   expect(await follower.stop()).toBe(0);
   expect(follower.seen('alarm')).toEqual([]);
+  // The sandbox has `localRunDir`, which --yes does not accept from an unsigned repository.
   await cli.must(
-    0,
+    4,
     'init',
     '--from-repository',
     `file://${cli.dir}.repo`,
@@ -69,7 +70,7 @@ test('the follower saves an edit of its configuration, and continues its archive
     cli.file('saved.yaml'),
     '--yes',
   );
-  expect(await cli.text('saved.yaml')).toContain('recoveryTimeObjective: 9h');
+  expect(await cli.text('saved.yaml.unconfirmed')).toContain('recoveryTimeObjective: 9h');
 });
 
 test('while the metadata store is down, the follower reports the finding, and backup uses the caches of the nodes', async () => {

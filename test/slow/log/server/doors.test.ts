@@ -109,9 +109,9 @@ describe('a plain HTTP listener at a non-loopback address', () => {
     const place = { repository, clusterId: CLUSTER_ID, clock: realClock, writtenBy: 'a forger' };
     await saveConfig(place, draftConfig({ cluster, metaStore: { url: address }, logServers }));
     const init = ['init', '--from-repository', repository.url, '--out', 'forged.yaml'];
-    expect(await run(...init)).toMatchObject({ code: 2, stderr: expect.stringContaining(`s1 ${address}`) });
-    expect(await run(...init, '--yes')).toMatchObject({ code: 0 });
-    const { code, stderr } = await run('assess', '--config', 'forged.yaml');
+    expect(await run(...init)).toMatchObject({ code: 4, stderr: expect.stringContaining(`s1 ${address}`) });
+    expect(await run(...init, '--yes')).toMatchObject({ code: 4 });
+    const { code, stderr } = await run('assess', '--config', 'forged.yaml.unconfirmed');
     expect([code, stderr]).toEqual([
       2,
       expect.stringContaining('https, because a token is sent to this address'),
