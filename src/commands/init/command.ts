@@ -10,6 +10,9 @@ import { initKubernetes, initRestate } from './restate.ts';
 export const initCommand: Command<App, 'init'> = async (app, _, options) => {
   const driver = options.oneOf('driver', ['native', 'restate']);
   const [isNew, isRecovery] = [options.flag('new'), options.text('fromRepository') !== undefined];
+  if (isRecovery)
+    options.refuse(['encrypt'], 'cannot be combined with --from-repository, which uses the existing keys');
+  if (!options.has('repository')) options.refuse(['encrypt'], 'requires --repository');
   if (options.text('kubernetes') !== undefined) {
     if (isNew || driver === 'native')
       throw usageError('--kubernetes applies only to an existing Restate cluster.');

@@ -35,8 +35,8 @@ const APPLIES: readonly (readonly [OptionName<'init'>, modes: readonly InitMode[
   ['partitionSnapshots', RESTATE, 'applies only to Restate'],
   ['repository', ['native', 'new', 'restate', 'kubernetes'], 'cannot be combined with --from-repository'],
   ['clusterId', RECOVER, 'requires --from-repository'],
-  ['repoKey', RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
-  ['repoIdentity', RECOVER, 'requires --from-repository; `vlog-dr keys create` sets up a new repository'],
+  ['repoKey', RECOVER, 'requires --from-repository; --encrypt creates new keys'],
+  ['repoIdentity', RECOVER, 'requires --from-repository; --encrypt creates new keys'],
 ];
 
 /** Refuses every flag that has no effect in this mode, so that no flag is dropped silently. */

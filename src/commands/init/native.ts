@@ -91,7 +91,7 @@ async function describeCluster(
     repository: options.text('repository'),
     credentials: listCredentials(app, options),
   });
-  return { file: await writeConfig(app, options, text), cluster, logServers };
+  return { ...(await writeConfig(app, options, text)), cluster, logServers };
 }
 
 export function readMetaStore(address: string): NonNullable<ReturnType<typeof parseMetaStore>> {

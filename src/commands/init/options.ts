@@ -8,11 +8,12 @@ export const init = [
       'and contacts no LogServer. It reads the members of etcd or ZooKeeper if they are running. ' +
       'With --from-repository, it recovers the configuration of a ' +
       'native or Restate cluster from its backups, and the other flags replace saved settings. ' +
+      'If that repository is unsigned, --yes does not accept settings that run programs or use credentials. ' +
       'It never overwrites a file, and reports every flag that has no effect.',
     examples: [
       'vlog-dr init --address https://s1:7070 --token-file token --ca-file ca.pem',
       'vlog-dr init --driver restate --address http://n1:5122',
-      'vlog-dr init --kubernetes restate --repository s3://backups/orders',
+      'vlog-dr init --kubernetes restate --repository s3://backups/orders --encrypt',
       'vlog-dr init --new --name orders --metastore https://m1:7071 --server s1=https://s1:7070',
       'vlog-dr init --from-repository s3://backups/orders',
       'vlog-dr init --from-repository s3://backups/orders --address n4:5122,n5:5122,n6:5122',
@@ -45,6 +46,7 @@ export const init = [
       ['--key-file <FILE>', 'the private key of the client certificate'],
       ['--dial <ADVERTISED=URL>', 'the address to dial for an advertised one; may be repeated', 'repeat'],
       ['--name <NAME>', 'the name of the cluster'],
+      ['--encrypt', 'create and configure the keys that sign and encrypt the backups; requires --repository'],
       ['--from-repository <URL>', 'recover the configuration that was last backed up to this repository'],
       [
         '--cluster-id <UUID>',
@@ -75,7 +77,10 @@ export const init = [
         ],
       ],
       ['Recovering a configuration', ['--from-repository', '--cluster-id']],
-      ['Access to the repository', ['--repo-key', '--repo-identity', '--repo-endpoint', '--repo-region']],
+      [
+        'Access to the repository',
+        ['--encrypt', '--repo-key', '--repo-identity', '--repo-endpoint', '--repo-region'],
+      ],
     ],
     load: async () => (await import('./command.ts')).initCommand,
   },

@@ -54,10 +54,11 @@ export async function initRestate(app: App, options: Options<'init'>): Promise<E
     metaStore: await findMetaStore(app, options, answers, settings),
     ...omitUndefined({ fingerprint: nodes?.fingerprint, repository: options.text('repository') }),
   });
-  const file = await writeConfig(app, options, text);
+  const written = await writeConfig(app, options, text);
+  const { file } = written;
   const found = { id: nodes?.fingerprint.toString() ?? '', name };
   const logServers = listNodes(nodes);
-  app.out.result({ file, cluster: found, logServers }, () =>
+  app.out.result({ ...written, cluster: found, logServers }, () =>
     listOf(
       `${file} describes Restate cluster ${name} with ${plural(logServers.length, 'node')}.`,
       nodes === undefined && "No node has the cluster's configuration: see docs/restate/recovery.md.",
@@ -96,9 +97,14 @@ export async function initKubernetes(app: App, options: Options<'init'>): Promis
     },
     ...omitUndefined({ fingerprint: listed?.fingerprint, repository: options.text('repository') }),
   });
-  const file = await writeConfig(app, options, text);
+  const written = await writeConfig(app, options, text);
+  const { file } = written;
   app.out.result(
-    { file, cluster: { id: listed?.fingerprint.toString() ?? '', name }, logServers: listNodes(listed) },
+    {
+      ...written,
+      cluster: { id: listed?.fingerprint.toString() ?? '', name },
+      logServers: listNodes(listed),
+    },
     () =>
       `${file} describes Restate cluster ${name} with ${plural(nodes.length, 'pod')} ` +
       `in namespace ${namespace}.`,

@@ -8,6 +8,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { existingFileError } from '../../system/files.ts';
 import type { App } from '../shared/app.ts';
 import { warnOfIgnoredFlags } from './flags.ts';
+import { addKeys } from './keys.ts';
 import { addMembers } from './members.ts';
 
 export function outputFile(app: Files, options: Options<'init'>): string {
@@ -64,15 +65,28 @@ export function completeConfig(
   return { text, config: parseConfigText(text, file) };
 }
 
-/** Writes a new configuration file, and returns its path. */
-export async function writeConfig(app: App, options: Options<'init'>, draft: string): Promise<string> {
+/** Writes a new configuration file, and its key files if the operator wants keys. Returns their paths. */
+export async function writeConfig(
+  app: App,
+  options: Options<'init'>,
+  draft: string,
+): Promise<{ readonly file: string; readonly keyFiles?: readonly string[] }> {
   const file = outputFile(app, options);
-  await app.writeNewText(file, await addMembers(app, options, completeConfig(app, options, draft)));
-  return file;
+  const completed = completeConfig(app, options, draft);
+  await refuseExistingFile(app, file);
+  const text = await addMembers(app, options, completed);
+  const encrypted = await addKeys(app, options, text, completed.config);
+  await app.writeNewText(file, encrypted?.text ?? text);
+  if (encrypted === undefined) return { file };
+  // The advice goes to stderr, so that the operator also sees it with `--json`.
+  app.reporter.text(encrypted.advice);
+  return { file, keyFiles: encrypted.keyFiles };
 }
 
 export const initResultSchema = z.object({
   file: z.string(),
+  /** The private keys that `init` has created. They must be copied to a place away from the site. */
+  keyFiles: z.array(z.string()).optional(),
   cluster: z.object({ id: z.string(), name: z.string() }),
   logServers: z.array(z.object({ id: z.string(), url: z.string(), location: z.string() })),
 });

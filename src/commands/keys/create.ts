@@ -5,8 +5,8 @@ import { draftKeys } from '../../config/draft.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
-import { PrivateKey } from '../../repository/signed/key.ts';
 import type { App } from '../shared/app.ts';
+import { type KeyTarget, makeIdentity, makeKey } from './keyFiles.ts';
 
 type KeyOptions = Options<'keys create' | 'keys rotate'>;
 
@@ -31,7 +31,7 @@ export const keysCreateCommand: Command<App, 'keys create'> = async (app, _, opt
   const config = await app.anyConfig();
   if (config.repository?.keys !== undefined)
     throw usageError('The configuration already has keys. Use `vlog-dr keys rotate` to create the next one.');
-  const { key, file, configured } = await makeKey(app, options);
+  const { key, file, configured } = await makeKey(app, await findTarget(app, options));
   return print(app, { key, file }, [
     `Wrote the private key to ${file}. Keep a copy outside this cluster and its repository.`,
     '',
@@ -51,7 +51,7 @@ export const keysRotateCommand: Command<App, 'keys rotate'> = async (app, _, opt
   const trusted = config.repository?.keys?.trusted;
   if (trusted === undefined)
     throw usageError('The configuration has no key. Use `vlog-dr keys create` to create the first one.');
-  const { key, file, configured } = await makeKey(app, options);
+  const { key, file, configured } = await makeKey(app, await findTarget(app, options));
   const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --apply\``);
   return print(app, { key, file }, [
     `Wrote the next private key to ${file}. Follow these steps in order:`,
@@ -79,7 +79,7 @@ async function createIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
       'The configuration already has recipients. ' +
         'Use `vlog-dr keys rotate --encryption` to create the next one.',
     );
-  const { key, file, configured } = await makeIdentity(app, options);
+  const { key, file, configured } = await makeIdentity(app, await findTarget(app, options));
   return print(app, { key, file }, [
     `Wrote the identity to ${file}. Encrypted backups cannot be read without it, ` +
       'so keep a copy outside this cluster and its repository.',
@@ -99,7 +99,7 @@ async function rotateIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
     throw usageError(
       'The configuration has no recipients. Use `vlog-dr keys create --encryption` to create the first one.',
     );
-  const { key, file } = await makeIdentity(app, options);
+  const { key, file } = await makeIdentity(app, await findTarget(app, options));
   return print(app, { key, file }, [
     `Wrote the next identity to ${file}. Follow these steps in order:`,
     `1. Copy it to ${KEY_HOLDERS}, and append it to the old identity file: ` +
@@ -111,28 +111,8 @@ async function rotateIdentity(app: App, options: KeyOptions): Promise<ExitCode> 
   ]);
 }
 
-async function makeKey(app: App, options: KeyOptions) {
-  const { key, pem } = PrivateKey.generate();
-  const id = key.text.slice('ed25519:'.length, 'ed25519:'.length + 8);
-  return { key: key.text, ...(await writeSecret(app, options, `repository-key-${id}.pem`, pem)) };
-}
-
-/** Writes the same file format as `age-keygen`. */
-async function makeIdentity(app: App, options: KeyOptions) {
-  const { identity, recipient } = await (await import('../../repository/signed/age.ts')).newIdentity();
-  const name = `repository-identity-${recipient.slice('age1'.length, 'age1'.length + 8)}.txt`;
-  const text = `# public key: ${recipient}\n${identity}\n`;
-  return { key: recipient, ...(await writeSecret(app, options, name, text)) };
-}
-
-/** Writes the file next to the configuration, unless `--out` gives another path. */
-async function writeSecret(app: App, options: KeyOptions, name: string, text: string) {
-  const config = await app.anyConfig();
-  const directory = app.absolute(config.file).replace(/[^/]*$/, '');
-  const file = app.absolute(options.text('out') ?? directory + name);
-  await app.writeNewText(file, text);
-  // The configuration should give a relative path if the file is inside its directory.
-  return { file, configured: file.startsWith(directory) ? file.slice(directory.length) : file };
+async function findTarget(app: App, options: KeyOptions): Promise<KeyTarget> {
+  return { configFile: (await app.anyConfig()).file, out: options.text('out') };
 }
 
 function print({ out }: App, made: z.infer<typeof keyMadeSchema>, lines: readonly string[]): ExitCode {

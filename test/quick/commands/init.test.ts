@@ -105,6 +105,7 @@ describe('no flag is dropped silently', () => {
     keyFile: 'key.pem',
     dial: ['http://n3=http://localhost:5123'],
     name: 'other',
+    encrypt: true,
     fromRepository: 's3://backups/other',
     clusterId: '12345',
     repoKey: PUBLIC_KEY,
