@@ -4,7 +4,7 @@ import type { AnyConfig } from '../../config/config.ts';
 import { editConfig } from '../../config/edits.ts';
 import { inlineCommand, nextCommand } from '../../core/commandLine.ts';
 import { listOf } from '../../core/text.ts';
-import { makeIdentity, makeKey } from '../keys/keyFiles.ts';
+import { makeIdentity, makeKey } from '../shared/keyFiles.ts';
 
 const QUESTION =
   'Create keys that sign and encrypt the backups? You must then keep a copy of them away from this site. ' +

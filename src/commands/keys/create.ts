@@ -6,7 +6,7 @@ import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import type { App } from '../shared/app.ts';
-import { type KeyTarget, makeIdentity, makeKey } from './keyFiles.ts';
+import { type KeyTarget, makeIdentity, makeKey } from '../shared/keyFiles.ts';
 
 type KeyOptions = Options<'keys create' | 'keys rotate'>;
 
