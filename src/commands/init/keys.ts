@@ -19,7 +19,7 @@ interface Encrypted {
 
 /**
  * Creates the keys if the operator wants them, and adds them to a new configuration. `--yes` does not ask for
- * keys, because a key that nobody knows of would be lost with the site, and the backups with it.
+ * keys, because a key without a copy would be lost with the site, and the backups with it.
  */
 export async function addKeys(
   app: Cli & Files,
