@@ -196,7 +196,7 @@ describe('backup --follow into a directory', () => {
       await writeFile(webhook, `${url}\n`);
       const follower = start(
         config,
-        ...['--metrics-port', '0', '--heartbeat-url', url, '--webhook-file', webhook],
+        ...['--no-data', '--metrics-port', '0', '--heartbeat-url', url, '--webhook-file', webhook],
       );
       const { metrics } = await follower.until('started');
       await follower.snapshots(6);
