@@ -52,7 +52,7 @@ export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (
 };
 
 /**
- * Replaces Restate's metadata store. For etcd, a new cluster is created on loopback from a copy of a
+ * Replaces Restate's metadata store. For etcd, a new cluster is created in private from a copy of a
  * survivor, and then grown to its full size. For the built-in store, the surviving nodes' metadata is moved
  * aside, a new store is provisioned, and the nodes join it.
  */

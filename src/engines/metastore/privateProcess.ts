@@ -17,13 +17,14 @@ import {
 } from '../../system/processes.ts';
 import { pollUntil, type Schedule } from '../../system/retry.ts';
 
-/** A server that runs on a copy of a member's data, on loopback ports that no client or old member knows. */
+/** A server that runs on a copy of a member's data, at an address that only this command can use. */
 interface PrivateProcess<Ready> {
   readonly product: string;
   readonly dataDir: string;
   readonly program: string;
   readonly args: readonly string[];
   readonly env?: NodeJS.ProcessEnv;
+  readonly cwd?: string;
   readonly stopSignal: NodeJS.Signals;
   /** Stops the server when it is aborted. */
   readonly signal?: AbortSignal;
@@ -55,10 +56,11 @@ export async function withPrivateProcess<Ready, T>(
   server: PrivateProcess<Ready>,
   use: (ready: Ready) => Promise<T>,
 ): Promise<T> {
-  const { env, signal, stopSignal: killSignal } = server;
+  const { env, cwd, signal, stopSignal: killSignal } = server;
   const mark = server.dataDir + MARK;
   const child = spawn(server.program, server.args, {
     env,
+    cwd,
     signal,
     killSignal,
     stdio: ['ignore', 'ignore', 'pipe'],

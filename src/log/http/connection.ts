@@ -78,7 +78,7 @@ export class Connection {
 
   constructor(options: ConnectionOptions) {
     const { url, requestTimeoutMs, credentials = () => NONE, connections } = options;
-    this.#origin = parseSocketPath(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
+    this.#origin = toOrigin(url);
     this.#isOverheard = isOverheard(this.#origin);
     this.credentials = credentials;
     this.#timeoutMs = requestTimeoutMs;
@@ -198,6 +198,11 @@ function overheard(url: string): DrError {
       'Nothing was sent.',
     hint: 'Use the https address of that server.',
   });
+}
+
+/** A request through a unix socket still needs an HTTP origin. */
+export function toOrigin(url: string): string {
+  return parseSocketPath(url) === undefined ? url.replace(/\/+$/, '') : 'http://localhost';
 }
 
 /** Creates a connector that picks up renewed certificates on the next connection. */

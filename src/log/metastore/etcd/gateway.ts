@@ -4,14 +4,16 @@ import { decodeJson, tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { currentValue, type Renewable } from '../../../system/files.ts';
 import { systemClock } from '../../../system/machine.ts';
+import { parseSocketPath } from '../../../system/network.ts';
 import { retry } from '../../../system/retry.ts';
-import { type Credentials, createConnector } from '../../http/connection.ts';
+import { type Credentials, createConnector, toOrigin } from '../../http/connection.ts';
 import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
 import { EtcdError, noAnswer, refusal } from './failures.ts';
 import { SplitGuard } from './split.ts';
 import { UnparsedReply } from './unparsedReply.ts';
 
 export interface GatewayOptions {
+  /** A `unix:` address, which only a private etcd has, must be the only endpoint. */
   readonly endpoints: readonly string[];
   /** The configured members. They identify an endpoint that does not answer. */
   readonly members?: readonly { readonly clientUrl: string; readonly peerUrl: string }[];
@@ -54,10 +56,11 @@ export class EtcdGateway {
   constructor(options: GatewayOptions) {
     this.#options = options;
     const { requestTimeoutMs, tls = {} } = options;
+    const socketPath = parseSocketPath(options.endpoints[0] ?? '');
+    // A failed connect proves that nothing was sent, so it must be reported before the request times out.
+    const timeout = Math.ceil(requestTimeoutMs / 2);
     this.#agent = new Agent({
-      // Shorter than the request timeout, so that a failed connect is reported as such. It proves that
-      // nothing was sent.
-      connect: createConnector({ timeout: Math.ceil(requestTimeoutMs / 2) }, () => currentValue(tls)),
+      connect: createConnector({ timeout, socketPath }, () => currentValue(tls)),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
       maxResponseSize: REPLY_BYTES,
@@ -148,7 +151,7 @@ export class EtcdGateway {
   async get(endpoint: string, path: string): Promise<{ status: number; text: string }> {
     const signal = AbortSignal.timeout(this.#options.requestTimeoutMs);
     try {
-      const response = await this.#agent.request({ origin: endpoint, path, method: 'GET', signal });
+      const response = await this.#agent.request({ origin: toOrigin(endpoint), path, method: 'GET', signal });
       return { status: response.statusCode, text: await response.body.text() };
     } catch (error) {
       throw noAnswer(endpoint, error);
@@ -261,7 +264,7 @@ export class EtcdGateway {
   async #post<Reply>(endpoint: string, { path, reply }: Call<unknown, Reply>, body: string, token?: string) {
     try {
       const response = await this.#agent.request({
-        origin: endpoint,
+        origin: toOrigin(endpoint),
         path,
         method: 'POST',
         headers: { 'content-type': 'application/json', ...omitUndefined({ authorization: token }) },

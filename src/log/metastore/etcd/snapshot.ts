@@ -3,7 +3,8 @@ import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { currentValue } from '../../../system/files.ts';
-import { createConnector } from '../../http/connection.ts';
+import { parseSocketPath } from '../../../system/network.ts';
+import { createConnector, toOrigin } from '../../http/connection.ts';
 import { EtcdError, isLoginDisabled, noAnswer, refusal } from './failures.ts';
 import { AUTHENTICATE, EtcdGateway, type GatewayOptions } from './gateway.ts';
 
@@ -29,13 +30,16 @@ export async function* streamSnapshot(
 ): AsyncIterable<Uint8Array> {
   const authorization = await logIn(options, endpoint);
   const agent = new Agent({
-    connect: createConnector({ timeout: options.requestTimeoutMs }, () => currentValue(options.tls) ?? {}),
+    connect: createConnector(
+      { timeout: options.requestTimeoutMs, socketPath: parseSocketPath(endpoint) },
+      () => currentValue(options.tls) ?? {},
+    ),
     headersTimeout: STALL_MS,
     bodyTimeout: STALL_MS,
   });
   try {
     const { statusCode, body } = await agent.request({
-      origin: endpoint,
+      origin: toOrigin(endpoint),
       path: '/v3/maintenance/snapshot',
       method: 'POST',
       headers: { 'content-type': 'application/json', ...omitUndefined({ authorization }) },

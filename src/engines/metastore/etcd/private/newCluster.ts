@@ -35,7 +35,7 @@ interface ClusterRequest extends Omit<NewMember, 'dataDir'> {
 }
 
 /**
- * Creates a new cluster on loopback, lets `use` write to it, saves it, and compares the saved file with the
+ * Creates a new cluster in a private etcd, lets `use` write to it, saves it, and compares the saved file with the
  * survivor. A resumed run continues with the same data.
  */
 export async function createCluster<T>(

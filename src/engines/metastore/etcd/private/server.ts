@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
-import { join } from 'node:path';
-import { freePorts } from '../../../../system/network.ts';
+import { join, resolve } from 'node:path';
+import { createSocketDirectory } from '../../../../system/socketDirectory.ts';
 import { withPrivateProcess } from '../../privateProcess.ts';
 import type { EtcdAdminOptions } from '../options.ts';
 import { PrivateEtcd } from './client.ts';
@@ -38,24 +38,29 @@ interface IsolatedStart extends NewMember {
 /** A member's directory lists the site's learners, and etcd refuses to open it if they exceed its own limit. */
 const MAX_LEARNERS = 255;
 
+/** etcd 3.4 accepts only `unix://host:port`, and creates a socket of that name in its working directory. */
+const CLIENT_SOCKET = 'client:0';
+const PEER_SOCKET = 'peer:0';
+
 /**
- * Runs an etcd that listens on private loopback ports, whatever addresses its data contains, while `use`
- * runs.
+ * Runs an etcd while `use` runs. The copy lacks the protection of the site's certificates, so this etcd listens
+ * only on sockets in a private directory, whatever addresses its data contains.
  */
 export async function withIsolated<T>(
   context: PrivateContext,
   start: IsolatedStart,
   use: (etcd: PrivateEtcd) => Promise<T>,
 ): Promise<T> {
-  const [clientPort, peerPort] = await freePorts(2);
   const { size } = await stat(databaseFile(start.dataDir)).catch(() => ({ size: 0 }));
   const timeoutMs = allowTimeFor(size);
-  const etcd = new PrivateEtcd(context, `http://127.0.0.1:${clientPort}`, timeoutMs);
+  const sockets = await createSocketDirectory();
+  const etcd = new PrivateEtcd(context, `unix:${join(sockets.path, CLIENT_SOCKET)}`, timeoutMs);
   const server = {
     product: 'etcd',
     dataDir: start.dataDir,
     program: join(context.installation.dir, 'etcd'),
-    args: buildFlags(context, start, etcd.clientUrl, `http://127.0.0.1:${peerPort}`),
+    args: buildFlags(context, start),
+    cwd: sockets.path,
     env: cleanEnvironment(),
     stopSignal: 'SIGTERM',
     signal: context.signal,
@@ -67,18 +72,17 @@ export async function withIsolated<T>(
   try {
     return await withPrivateProcess(context.clock, server, () => etcd.keepingLeases(() => use(etcd)));
   } finally {
-    await etcd.close();
+    await etcd.close().finally(sockets.close);
   }
 }
 
 function buildFlags(
   { installation, maxRequestBytes }: PrivateContext,
   { dataDir, name, peerUrl, token, forced }: IsolatedStart,
-  client: string,
-  peer: string,
 ): string[] {
+  const [client, peer] = [`unix://${CLIENT_SOCKET}`, `unix://${PEER_SOCKET}`];
   return [
-    ...['--name', name, '--data-dir', dataDir],
+    ...['--name', name, '--data-dir', resolve(dataDir)],
     ...['--listen-client-urls', client, '--advertise-client-urls', client, '--listen-peer-urls', peer],
     ...['--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `${name}=${peerUrl}`],
     ...['--initial-cluster-token', token, '--initial-cluster-state', 'new'],

@@ -11,16 +11,22 @@ import { openMetaStoreAdmin } from '../../../../../src/engines/metastore/openAdm
 import { systemClock } from '../../../../../src/system/machine.ts';
 import { freePorts } from '../../../../../src/system/network.ts';
 import { base64, Etcd } from '../../../../support/etcd.ts';
+import {
+  findOpenListeners,
+  findPrivateProcess,
+  HAS_OTHER_ACCOUNT,
+  listListeners,
+} from '../../../../support/otherAccount.ts';
 import { describeWith } from '../../../../support/programs.ts';
 import { output } from '../../../../support/remote/processes.ts';
 
 const MEMBER = { origin: 'member', name: 'm1' } as const;
 const RUN = { runId: 'run' };
 
-async function openAdmin(etcd: Etcd, settings: object) {
+async function openAdmin(etcd: Etcd, settings: object, stateDir = join(etcd.dir, 'state')) {
   const config = {
     cluster: { id: 'orders' },
-    stateDir: join(etcd.dir, 'state'),
+    stateDir,
     timeouts: { requestMs: 30_000 },
     metaStore: { kind: 'etcd', endpoints: etcd.endpoints, prefix: '/ours', ...settings },
   };
@@ -85,6 +91,21 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
     expect(await site.etcdctl('get', '/routes')).toContain('old');
     await expect(site.etcdctl('watch', '/routes', '--rev=900000000')).rejects.toThrow(/compacted/);
   }, 120_000);
+
+  it.skipIf(!HAS_OTHER_ACCOUNT)(
+    'answers no other account, even if the state directory is long',
+    async () => {
+      const site = await startSite();
+      const stateDir = join(site.etcd.dir, 'long'.repeat(40));
+      const admin = await openAdmin(site.etcd, { members: [site.cluster.first] }, stateDir);
+      await admin.isolated(site.cluster, async () => {
+        const listeners = await listListeners([await findPrivateProcess(stateDir)]);
+        expect(listeners).toHaveLength(2);
+        expect(await findOpenListeners(listeners)).toEqual([]);
+      });
+    },
+    120_000,
+  );
 
   it('recovers a full etcd, and names its v2 keys whether or not it runs', async () => {
     const site = await startSite('--enable-v2', '--quota-backend-bytes=2000000');
