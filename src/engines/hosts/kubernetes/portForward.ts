@@ -1,10 +1,10 @@
-import { once } from 'node:events';
-import { type AddressInfo, createServer, isIP, type Server, type Socket } from 'node:net';
+import { isIP, type Socket } from 'node:net';
 import { Writable } from 'node:stream';
 import type { V1Pod } from '@kubernetes/client-node';
 import { hostName } from '../../../config/restateAddresses.ts';
 import { DrError, ignorePortError } from '../../../core/errors.ts';
 import type { Clock } from '../../../system/ports.ts';
+import { listenPrivately, type PrivatePort } from '../../../system/privatePort.ts';
 import type { HostedServer } from '../driver.ts';
 import type { KubernetesApi } from './api.ts';
 import { findPodAt, podName } from './pods.ts';
@@ -13,15 +13,14 @@ import { findPodAt, podName } from './pods.ts';
 const LISTING_MS = 2_000;
 
 /**
- * Reaches the nodes through the API server. Each port of a pod gets one listener on loopback, and each
+ * Reaches the nodes through the API server. Each port of a pod gets one private port on loopback, and each
  * connection gets its own stream, so a forward keeps working when the pod is recreated.
  */
 export class PortForwards {
   readonly #api: KubernetesApi;
   readonly #nodes: readonly HostedServer[];
   readonly #clock: Clock;
-  readonly #servers = new Map<string, Promise<Server>>();
-  readonly #sockets = new Set<Socket>();
+  readonly #servers = new Map<string, Promise<PrivatePort>>();
   #listing: { readonly at: number; readonly pods: Promise<V1Pod[]> } | undefined;
   #isPermitted = false;
 
@@ -40,13 +39,13 @@ export class PortForwards {
     if (pod === undefined) return undefined;
     const { protocol, port } = new URL(advertised);
     const server = await this.#listener(pod, Number(port || (protocol === 'https:' ? 443 : 80)));
-    return `${protocol}//127.0.0.1:${(server.address() as AddressInfo).port}`;
+    return `${protocol}//127.0.0.1:${server.port}`;
   }
 
   async close(): Promise<void> {
-    for (const server of this.#servers.values()) (await server).close();
+    const servers = await Promise.allSettled(this.#servers.values());
     this.#servers.clear();
-    for (const socket of this.#sockets) socket.destroy();
+    for (const server of servers) if (server.status === 'fulfilled') await server.value.close();
   }
 
   /** Without this check, a missing permission would look like a cluster whose nodes are all down. */
@@ -73,22 +72,18 @@ export class PortForwards {
     return (own ?? findPodAt(pods, host))?.metadata?.name;
   }
 
-  #listener(pod: string, port: number): Promise<Server> {
+  #listener(pod: string, port: number): Promise<PrivatePort> {
     const key = `${pod}:${port}`;
     const server = this.#servers.get(key) ?? this.#listen(pod, port);
     this.#servers.set(key, server);
     return server;
   }
 
-  async #listen(pod: string, port: number): Promise<Server> {
-    const server = createServer({ noDelay: true }, (socket) => {
-      this.#sockets.add(socket);
-      socket.on('error', () => socket.destroy()).once('close', () => this.#sockets.delete(socket));
+  #listen(pod: string, port: number): Promise<PrivatePort> {
+    return listenPrivately((socket) => {
       // The client sees a closed connection, and reports the node as unreachable.
       this.#connect(socket, pod, port).catch(() => socket.destroy());
     });
-    await once(server.listen(0, '127.0.0.1').unref(), 'listening');
-    return server;
   }
 
   async #connect(socket: Socket, pod: string, port: number): Promise<void> {
@@ -101,6 +96,6 @@ export class PortForwards {
     const channel = await this.#api.forward(pod, port, socket, errors);
     channel.on('close', () => socket.end());
     if (socket.destroyed) channel.terminate();
-    else socket.once('close', () => channel.terminate());
+    else socket.resume().once('close', () => channel.terminate());
   }
 }

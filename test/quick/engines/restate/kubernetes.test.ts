@@ -1,5 +1,6 @@
+import type { Socket } from 'node:net';
 import type { V1Pod } from '@kubernetes/client-node';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { KubernetesControl } from '../../../../src/config/config.ts';
 import type { KubernetesApi } from '../../../../src/engines/hosts/kubernetes/api.ts';
 import { KubernetesDriver } from '../../../../src/engines/hosts/kubernetes/driver.ts';
@@ -7,6 +8,7 @@ import { PortForwards } from '../../../../src/engines/hosts/kubernetes/portForwa
 import { DriverNodeControl } from '../../../../src/engines/restate/nodes/driverNodeControl.ts';
 import { observeRestate } from '../../../../src/engines/restate/observe/observe.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
+import { findOpenListeners, HAS_OTHER_ACCOUNT } from '../../../support/otherAccount.ts';
 import { standingCluster } from '../../../support/restate/standingCluster.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
@@ -84,3 +86,23 @@ test('forwards the configured address of a node to its pod after the pod has got
   expect(former).toBeDefined();
   expect(former).toBe(current);
 });
+
+test.skipIf(!HAS_OTHER_ACCOUNT)(
+  'forwards the connections of this user, and none of another account',
+  async () => {
+    let streams = 0;
+    const forward = async (_pod: string, _port: number, socket: Socket) => {
+      streams += 1;
+      socket.on('data', () => socket.writable && socket.end('HTTP/1.0 200 OK\r\n\r\nsecret'));
+      return { on: () => {}, terminate: () => {} };
+    };
+    const api = { isAllowed: async () => true, forward };
+    const nodes = [{ name: 'n1', address: 'http://n1:5122' }];
+    const forwards = new PortForwards(api as unknown as KubernetesApi, nodes, new VirtualClock());
+    onTestFinished(() => forwards.close());
+    const url = new URL((await forwards.resolve('http://n1:5122')) ?? '');
+    expect(await findOpenListeners([url.host])).toEqual([]);
+    expect(await (await fetch(url)).text()).toBe('secret');
+    expect(streams).toBe(1);
+  },
+);
