@@ -35,6 +35,7 @@ import { createNewFile, replaceFileAt } from './system/files.ts';
 import { BIN, startWatchdog, systemClock, systemRandom } from './system/machine.ts';
 import { packagePath } from './system/packageFiles.ts';
 import type { Reporter } from './system/ports.ts';
+import { createSocketDirectory } from './system/socketDirectory.ts';
 import { createSpool } from './system/spool.ts';
 import { runSubprocess } from './system/subprocess.ts';
 
@@ -127,7 +128,8 @@ export async function createApp(
     openThrowAwayLogServer: async (clusterId) => {
       const serverId = 'throw-away';
       const store = { dataDir: await throwAwayDirectory(), serverId, clusterId, format: true };
-      const place = { location: 'local/throw-away/1', host: '127.0.0.1', port: 0 };
+      const socket = join(opened(await createSocketDirectory()).path, 'logserver.sock');
+      const place = { location: 'local/throw-away/1', host: '127.0.0.1', port: 0, socket };
       // This server is deleted when the command ends, so it needs no audit log.
       const quiet = { ...context, version, log: () => {} };
       const { url, stop } = await serveLogServer({ ...store, ...place }, quiet);

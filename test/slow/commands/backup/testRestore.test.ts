@@ -15,6 +15,7 @@ import { CliSandbox } from '../../../support/cli.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { HAS_OTHER_ACCOUNT } from '../../../support/otherAccount.ts';
 import { collect } from '../../../support/snapshots.ts';
 
 describe('backups test-restore on real processes', () => {
@@ -60,6 +61,18 @@ describe('backups test-restore on real processes', () => {
       problems: ['The live log 1 has positions 0 to 10, but the point lacks them.'],
     });
   });
+
+  it.skipIf(!HAS_OTHER_ACCOUNT)(
+    'lets the check command, but no other account, reach the temporary server',
+    async () => {
+      const check = `
+      url=$(grep -o '"url":"[^"]*' "$VLOG_DR_CONFIG" | cut -d '"' -f 4)
+      case $url in unix:*) set -- --unix-socket "\${url#unix:}" http://localhost ;; *) set -- "$url" ;; esac
+      curl -q --noproxy '*' -s "$@" &&
+        ! setpriv --reuid 65534 --regid 65534 --clear-groups curl -q --noproxy '*' -s "$@"`;
+      await sandbox.must(0, 'backups', 'test-restore', '--point', 'whole', '--check', check);
+    },
+  );
 
   it('restores the snapshot and reports the register as unknown when the MetaStore is down', async () => {
     await sandbox.must(0, 'sandbox', 'kill', 'm1');
