@@ -57,7 +57,7 @@ function describeNode(at: number, adminUrl: string): string {
     `A temporary node holds ${formatTime(at)}. Its admin API is ${adminUrl}.`,
     `  $ RESTATE_ADMIN_URL=${adminUrl} restate sql "SELECT * FROM state LIMIT 10"`,
     `  $ curl ${adminUrl}/query --json '{"query": "SELECT * FROM state LIMIT 10"}'`,
-    'Every user of this machine can query it. Press Ctrl-C to stop and delete it.',
+    'Only your account can query it. Press Ctrl-C to stop and delete it.',
   ].join('\n');
 }
 

@@ -5,6 +5,12 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ownTmpdir } from '../../../support/cli.ts';
+import {
+  findOpenListeners,
+  HAS_OTHER_ACCOUNT,
+  listChildren,
+  listListeners,
+} from '../../../support/otherAccount.ts';
 import { Incident } from '../../../support/restate/incident/incident.ts';
 import { AFTER_ONE_STEP, type Carts, post, SECRET, Shop } from '../../../support/restate/shop.ts';
 import { eventually } from '../../../support/restate.ts';
@@ -80,30 +86,37 @@ test('history query and history diff print JSON that matches their schemas', asy
   expect(diff.objects).toMatchObject([{ key: 'alice' }]);
 });
 
-test.each(['SIGINT', 'SIGKILL'] as const)('the node of history query is removed after %s', async (signal) => {
-  const TMPDIR = await ownTmpdir();
-  const args = [BIN, 'history', 'query', '--at', moment, '--json', '--config', shop.config];
-  const child = spawn(process.execPath, args, {
-    env: { ...process.env, TMPDIR },
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  const exited = once(child, 'exit');
-  try {
-    const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), exited]);
-    const ask = () => post(`${JSON.parse(line).adminUrl}/query`, { query: 'SELECT * FROM sys_deployment' });
-    expect(await ask()).toEqual({ rows: [] });
-    child.kill(signal);
-    expect(await exited).toEqual(signal === 'SIGINT' ? [0, null] : [null, signal]);
-    await eventually(
-      'the removal',
-      async () => !(await readdir(TMPDIR)).some((name) => name.includes('restore')),
-    );
-    await expect(ask()).rejects.toThrow();
-  } finally {
-    child.kill('SIGKILL');
-    await rm(TMPDIR, { recursive: true, force: true });
-  }
-});
+test.each(['SIGINT', 'SIGKILL'] as const)(
+  'the node of history query is private, and gone after %s',
+  async (signal) => {
+    const TMPDIR = await ownTmpdir();
+    const args = [BIN, 'history', 'query', '--at', moment, '--json', '--config', shop.config];
+    const child = spawn(process.execPath, args, {
+      env: { ...process.env, TMPDIR },
+      stdio: ['ignore', 'pipe', 'ignore'],
+    });
+    const exited = once(child, 'exit');
+    try {
+      const [line] = await Promise.race([once(createInterface(child.stdout), 'line'), exited]);
+      const ask = () => post(`${JSON.parse(line).adminUrl}/query`, { query: 'SELECT * FROM sys_deployment' });
+      expect(await ask()).toEqual({ rows: [] });
+      const listeners = await listListeners([child.pid ?? 0, ...(await listChildren(child.pid ?? 0))]);
+      if (HAS_OTHER_ACCOUNT) expect(await findOpenListeners(listeners)).toEqual([]);
+      // The node has a fabric and an admin socket, and the command serves the admin API and the snapshots.
+      expect(listeners).toHaveLength(4);
+      child.kill(signal);
+      expect(await exited).toEqual(signal === 'SIGINT' ? [0, null] : [null, signal]);
+      await eventually(
+        'the removal',
+        async () => !(await readdir(TMPDIR)).some((name) => /restore|sockets/.test(name)),
+      );
+      await expect(ask()).rejects.toThrow();
+    } finally {
+      child.kill('SIGKILL');
+      await rm(TMPDIR, { recursive: true, force: true });
+    }
+  },
+);
 
 test('a moment outside the archive is refused, without advice to restore the whole cluster', async () => {
   const { stdout } = await shop.run('restore', '--to', '2100-01-01T00:00:00Z', '--service', 'cart', '--json');
