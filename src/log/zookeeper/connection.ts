@@ -4,7 +4,7 @@ import { toBuffer } from '../../core/codec/common.ts';
 import { messageOf } from '../../core/errors.ts';
 import { errorCodes, explainClosedConnection, isClosedConnection, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
-import type { DigestAuth } from './credentials.ts';
+import { type DigestAuth, formatDigestId } from './credentials.ts';
 import { ConnectionLost, explainUndecoded } from './failures.ts';
 import type { Operation, ZnodeStat } from './operations.ts';
 import { openSocket, type ZooKeeperTls } from './socket.ts';
@@ -15,6 +15,7 @@ export type Reply<T> = { readonly error: string; readonly index?: number } | { r
 export interface ConnectionOptions {
   readonly auth: DigestAuth | undefined;
   readonly tls: ZooKeeperTls | undefined;
+  readonly aclAlgorithm?: string | undefined;
 }
 
 /** The internals of node-zookeeper-client that this file relies on. package.json pins its version. */
@@ -57,10 +58,11 @@ export class Connection {
   readonly #onLoss = new Set<(loss: ConnectionLost) => void>();
   #loss: ConnectionLost | undefined;
 
-  constructor(server: ZooKeeperServer, { auth, tls }: ConnectionOptions) {
+  constructor(server: ZooKeeperServer, options: ConnectionOptions) {
+    const { auth, tls } = options;
     this.server = server;
     this.auth = auth;
-    this.#acl = auth === undefined ? ACLS.OPEN_ACL_UNSAFE : ACLS.CREATOR_ALL_ACL;
+    this.#acl = chooseAcl(options);
     // The library requires an address, but never uses it, because its `connect` is not called.
     const client = createClient('unused', { sessionTimeout: SESSION_TIMEOUT_MS, retries: 0 });
     const manager = (client as unknown as { connectionManager: ConnectionManager }).connectionManager;
@@ -192,6 +194,12 @@ export class Connection {
       });
     });
   }
+}
+
+function chooseAcl({ auth, aclAlgorithm }: ConnectionOptions): ACL[] {
+  if (auth === undefined) return ACLS.OPEN_ACL_UNSAFE;
+  if (aclAlgorithm === undefined) return ACLS.CREATOR_ALL_ACL;
+  return [new ACL(Permission.ALL, new Id('digest', formatDigestId(auth, aclAlgorithm)))];
 }
 
 function convertStat(stat: Stat): ZnodeStat {

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { DrError, reasonOf } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
@@ -7,6 +8,11 @@ import { readSecretFile } from '../../system/secretFile.ts';
 export interface DigestAuth {
   readonly username: string;
   readonly password: string;
+}
+
+/** Returns the id by which ACLs name a user, on a server that hashes passwords with `algorithm`. */
+export function formatDigestId({ username, password }: DigestAuth, algorithm: string): string {
+  return `${username}:${createHash(algorithm).update(`${username}:${password}`).digest('base64')}`;
 }
 
 const VARIABLE = 'VLOG_DR_ZOOKEEPER_AUTH';

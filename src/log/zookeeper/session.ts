@@ -38,6 +38,11 @@ export interface SessionOptions {
   readonly auth?: Renewable<DigestAuth | undefined>;
   /** Used only with a `zks://` URL. */
   readonly tls?: Renewable<ZooKeeperTls> | undefined;
+  /**
+   * The servers' algorithm for passwords. If it is given, the ACLs of new znodes name only the user of `auth`.
+   * Otherwise the server also adds the subject of the client certificate.
+   */
+  readonly aclAlgorithm?: string;
   /** The servers' `jute.maxbuffer`, if it is not the default. */
   readonly maxBufferBytes?: number | undefined;
   /** If true, every call throws `EnsembleSplit` while the servers of the URL do not form one ensemble. */
@@ -76,6 +81,7 @@ export class ZooKeeperSession {
   readonly #timeoutMs: number;
   readonly #auth: Renewable<DigestAuth | undefined>;
   readonly #tls: Renewable<ZooKeeperTls | undefined>;
+  readonly #aclAlgorithm: string | undefined;
   readonly #splitGuard: SplitGuard | undefined;
   readonly #candidates = new Set<Connection>();
   #connection: Connection | undefined;
@@ -94,6 +100,7 @@ export class ZooKeeperSession {
     this.#timeoutMs = timeoutMs;
     this.#auth = auth;
     this.#tls = this.address.usesTls ? (tls ?? {}) : undefined;
+    this.#aclAlgorithm = options.aclAlgorithm;
     this.#nextServer = Math.floor(Math.random() * this.address.servers.length);
     if (options.refusesSplit)
       this.#splitGuard = new SplitGuard(this.address.servers, (one) => this.readStatus(one));
@@ -288,7 +295,11 @@ export class ZooKeeperSession {
     const { servers } = this.address;
     this.#refuseCleartextPassword();
     const { Connection } = await import('./connection.ts');
-    const options = { auth: currentValue(this.#auth), tls: currentValue(this.#tls) };
+    const options = {
+      auth: currentValue(this.#auth),
+      tls: currentValue(this.#tls),
+      aclAlgorithm: this.#aclAlgorithm,
+    };
     const attempts: Promise<Connection>[] = [];
     const failures: { server: string; cause: unknown }[] = [];
     let chosen: Connection | undefined;

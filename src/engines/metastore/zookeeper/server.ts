@@ -23,6 +23,8 @@ export interface ServerOptions {
   readonly maxBufferBytes?: number | undefined;
   /** The default is true. A server that loads a copy of production data needs the JVM's own limit instead. */
   readonly isHeapSmall?: boolean;
+  /** A PEM file with a key and its certificate. The server then admits only clients that have the same key. */
+  readonly keyFile?: string;
 }
 
 const MAIN_CLASS = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
@@ -100,9 +102,8 @@ export async function prepareZooKeeperServer(
 ): Promise<string[]> {
   const peers = members.map((one, at) => `server.${at + 1}=127.0.0.1:${one.peerPort}:${one.electionPort}`);
   const settings = [
-    `dataDir=${dataDir.replaceAll('\\', '\\\\')}`,
-    'clientPortAddress=127.0.0.1',
-    `clientPort=${members[index]?.port}`,
+    `dataDir=${escapePath(dataDir)}`,
+    ...listClientSettings(members[index]?.port, options),
     'tickTime=500',
     'initLimit=60',
     'syncLimit=20',
@@ -120,6 +121,24 @@ export async function prepareZooKeeperServer(
   await replaceFile(join(dataDir, 'myid'), `${index + 1}\n`);
   await replaceFile(file, `${settings.join('\n')}\n`);
   return javaArguments(installed, file, options);
+}
+
+function escapePath(path: string): string {
+  return path.replaceAll('\\', '\\\\');
+}
+
+function listClientSettings(port: number | undefined, { keyFile }: ServerOptions): string[] {
+  if (keyFile === undefined) return ['clientPortAddress=127.0.0.1', `clientPort=${port}`];
+  return [
+    'secureClientPortAddress=127.0.0.1',
+    `secureClientPort=${port}`,
+    'serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory',
+    'ssl.clientAuth=need',
+    ...['keyStore', 'trustStore'].flatMap((store) => [
+      `ssl.${store}.location=${escapePath(keyFile)}`,
+      `ssl.${store}.type=PEM`,
+    ]),
+  ];
 }
 
 /** Returns the arguments with which `java` runs a server. */

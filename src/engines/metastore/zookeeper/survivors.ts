@@ -73,10 +73,12 @@ export async function copySnapshot(path: string, copy: string): Promise<void> {
 /** Returns the driver's options for the same path on a private server. */
 export function optionsForCopy(
   options: ZooKeeperMetaStoreOptions,
-  { address }: PrivateServer,
+  { address, tls, digestAlgorithm }: PrivateServer,
 ): ZooKeeperMetaStoreOptions {
   const { root } = parseZooKeeperUrl(options.url);
-  return { ...options, url: formatZooKeeperUrl({ servers: [address], root, usesTls: false }) };
+  const url = formatZooKeeperUrl({ servers: [address], root, usesTls: true });
+  // The ACLs become those of the new ensemble, so they must not name the private server's certificate.
+  return { ...options, url, tls, aclAlgorithm: digestAlgorithm };
 }
 
 /** Runs `use` with a session of its own. `root` replaces the path of the URL. */

@@ -65,8 +65,8 @@ describeWith('zookeeper', 'the private ZooKeeper', () => {
       { clock: systemClock, signal: new AbortController().signal },
       savedAs,
       async (server) => {
-        const url = `zk://127.0.0.1:${server.address.port}`;
-        const tree = await readTree({ url, auth: server.superuser, timeoutMs: 30_000 });
+        const url = `zks://127.0.0.1:${server.address.port}`;
+        const tree = await readTree({ url, tls: server.tls, auth: server.superuser, timeoutMs: 30_000 });
         expect([...tree.keys()]).toEqual(expect.arrayContaining(['/protected', '/timed', '/ephemeral']));
         expect(server.zxid >> 32n).toBeGreaterThan(1_000n);
       },

@@ -1,13 +1,19 @@
 import { once } from 'node:events';
-import { writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { assess } from '../../../../../src/commands/assess/native.ts';
 import { openMetaStoreAdmin } from '../../../../../src/engines/metastore/openAdmin.ts';
 import type { MetaStore } from '../../../../../src/log/metaStore.ts';
 import { systemClock } from '../../../../../src/system/machine.ts';
 import { CLUSTER_ID, TestCluster } from '../../../../support/cluster.ts';
+import {
+  curlAsOtherAccount,
+  findPrivateProcess,
+  HAS_OTHER_ACCOUNT,
+  listListeners,
+} from '../../../../support/otherAccount.ts';
 import { describeWith } from '../../../../support/programs.ts';
 import { operationsOn } from '../../../../support/recovery.ts';
 import { ZooKeeper } from '../../../../support/zookeeper.ts';
@@ -67,6 +73,11 @@ async function dropSessions(port: number): Promise<number> {
   return server.address().port;
 }
 
+async function readTransactionLogs(dir: string): Promise<string> {
+  const logs = (await readdir(dir, { recursive: true })).filter((name) => /\/log\.\w+$/.test(name));
+  return (await Promise.all(logs.map((name) => readFile(join(dir, name), 'latin1')))).join('');
+}
+
 describeWith('zookeeper', 'a ZooKeeper that answers, but cannot be used', () => {
   it('is not lost if it demands a login, even while one member is down', async () => {
     const zookeeper = await start({
@@ -90,7 +101,7 @@ describeWith('zookeeper', 'a ZooKeeper that answers, but cannot be used', () => 
     ]);
   }, 120_000);
 
-  it('is restored with the algorithm by which the site hashes its passwords', async () => {
+  it('is restored in private, with the algorithm by which the site hashes its passwords', async () => {
     const zookeeper = await start({ settings: ['DigestAuthenticationProvider.digestAlg=SHA-256'] });
     const passwordFile = join(zookeeper.dir, 'password');
     await writeFile(passwordFile, 'example');
@@ -99,9 +110,21 @@ describeWith('zookeeper', 'a ZooKeeper that answers, but cannot be used', () => 
     onTestFinished(() => metaStore.close());
     await (await TestCluster.empty()).client({ metaStore }).create({ clusterId: CLUSTER_ID });
 
+    vi.stubEnv('JAVA_TOOL_OPTIONS', '-Xmx200m -Dcom.sun.management.jmxremote');
+    onTestFinished(() => void vi.unstubAllEnvs());
     let logs: string[] = [];
     await admin.rehearse('m1', async (registers) => {
       logs = await registers.list();
+      // The ACLs of the recovery's own znodes must not name the certificate of the private server.
+      const written = await readTransactionLogs(join(zookeeper.dir, 'force-new-cluster'));
+      expect(written).toContain('/ours/ensemble');
+      expect(written.includes('x509')).toBe(false);
+      const listeners = await listListeners([await findPrivateProcess(zookeeper.dir)]);
+      expect(listeners).toHaveLength(1);
+      if (!HAS_OTHER_ACCOUNT) return;
+      expect(await curlAsOtherAccount([`telnet://${listeners[0]}`], 'srvr')).not.toContain('Zookeeper');
+      // The scheme `gophers` sends its path over TLS, here without a client certificate.
+      expect(await curlAsOtherAccount(['--insecure', `gophers://${listeners[0]}/0srvr`])).toBe('');
     });
     expect(logs).toEqual(['1']);
   }, 300_000);
