@@ -168,7 +168,7 @@ const PORT_CLAIMS = `vlog-dr-ports-${process.getuid?.() ?? 0}`;
 
 /** Makes a process that has this temporary directory share the port reservations of this process. */
 export async function sharePortClaims(dir: string): Promise<void> {
-  await mkdir(join(tmpdir(), PORT_CLAIMS), { recursive: true });
+  await mkdir(join(tmpdir(), PORT_CLAIMS), { recursive: true, mode: 0o700 });
   await symlink(join(tmpdir(), PORT_CLAIMS), join(dir, PORT_CLAIMS));
 }
 
@@ -181,7 +181,7 @@ async function claim(port: number): Promise<boolean> {
   const file = join(claims, String(port));
   const claimedAt = (await stat(file).catch(() => undefined))?.mtimeMs ?? 0;
   if (claimedAt > Date.now() - CLAIMED_MS) return false;
-  await mkdir(claims, { recursive: true });
+  await mkdir(claims, { recursive: true, mode: 0o700 });
   await rm(file, { force: true });
   return await succeeds(writeFile(file, '', { flag: 'wx' }));
 }

@@ -1,18 +1,20 @@
-import { execFile } from 'node:child_process';
-import { readdir, readFile, readlink } from 'node:fs/promises';
+import { execFile, spawnSync } from 'node:child_process';
+import { chmod, readdir, readFile, readlink } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
 const run = promisify(execFile);
 
-/** Only root can act as another account. */
-export const HAS_OTHER_ACCOUNT = process.geteuid?.() === 0;
-
 const AS_NOBODY = ['--reuid', '65534', '--regid', '65534', '--clear-groups'];
+
+/** Only root can act as another account, and not in a user namespace that maps a single user. */
+export const HAS_OTHER_ACCOUNT =
+  process.geteuid?.() === 0 && spawnSync('setpriv', [...AS_NOBODY, 'true']).status === 0;
+
 const CURL = ['-q', '--silent', '--noproxy', '*', '--max-time', '20'];
 
 /** Runs a program as `nobody`, and returns its output whether or not it succeeds. */
-export async function runAsOtherAccount(command: readonly string[], input = ''): Promise<string> {
+async function runAsOtherAccount(command: readonly string[], input = ''): Promise<string> {
   const running = run('setpriv', [...AS_NOBODY, ...command], { cwd: '/' });
   running.child.stdin?.on('error', () => {}).end(input);
   const { stdout } = await running.catch((error) => {
@@ -25,6 +27,26 @@ export async function runAsOtherAccount(command: readonly string[], input = ''):
 
 export function curlAsOtherAccount(args: readonly string[], input = ''): Promise<string> {
   return runAsOtherAccount(['curl', ...CURL, ...args], input);
+}
+
+/** Opens `dir` itself to everyone, and lists the entries below it that another account can read or write. */
+export async function findOpenFiles(dir: string): Promise<string[]> {
+  await chmod(dir, 0o755);
+  const found = await runAsOtherAccount([
+    'find',
+    dir,
+    '!',
+    '-type',
+    'l',
+    '(',
+    '-readable',
+    '-o',
+    '-writable',
+    ')',
+  ]);
+  const [top, ...open] = found.trim().split('\n');
+  if (top !== dir) throw new Error(`the other account cannot reach ${dir}, so the test would prove nothing`);
+  return open;
 }
 
 /** Lists the listeners of these processes, each as `host:port` or as the path of a unix socket. */

@@ -3,14 +3,20 @@ import { mkdir } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { dirname, join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { checkOwner, checkWithLsof } from '../../../src/system/connectionOwner.ts';
 import { exists } from '../../../src/system/durableFile.ts';
+import { freePorts } from '../../../src/system/network.ts';
 import { listenPrivately, relayPrivately } from '../../../src/system/privatePort.ts';
 import { programInPath } from '../../../src/system/processes.ts';
 import { createSocketDirectory } from '../../../src/system/socketDirectory.ts';
 import { directoryForTest } from '../../support/loopback.ts';
-import { curlAsOtherAccount, findOpenListeners, HAS_OTHER_ACCOUNT } from '../../support/otherAccount.ts';
+import {
+  curlAsOtherAccount,
+  findOpenFiles,
+  findOpenListeners,
+  HAS_OTHER_ACCOUNT,
+} from '../../support/otherAccount.ts';
 
 const REPLY = 'HTTP/1.0 200 OK\r\n\r\nsecret';
 const hasLsof = (await programInPath('lsof')) !== undefined;
@@ -75,4 +81,12 @@ test('a socket directory avoids a long path, admits only this user, and is remov
   server.close();
   await sockets.close();
   expect(await exists(sockets.path)).toBe(false);
+});
+
+test.skipIf(!HAS_OTHER_ACCOUNT)('the reservations of ports are closed to other accounts', async () => {
+  const dir = await directoryForTest();
+  vi.stubEnv('TMPDIR', dir);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await freePorts(1);
+  expect(await findOpenFiles(dir)).toEqual([]);
 });

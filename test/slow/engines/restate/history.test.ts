@@ -1,11 +1,12 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ownTmpdir } from '../../../support/cli.ts';
 import {
+  findOpenFiles,
   findOpenListeners,
   HAS_OTHER_ACCOUNT,
   listChildren,
@@ -89,7 +90,11 @@ test('history query and history diff print JSON that matches their schemas', asy
 test.each(['SIGINT', 'SIGKILL'] as const)(
   'the node of history query is private, and gone after %s',
   async (signal) => {
-    const TMPDIR = await ownTmpdir();
+    const root = await ownTmpdir();
+    // One of the directories is too long for a unix socket.
+    const TMPDIR = join(root, signal === 'SIGINT' ? 'long'.repeat(30) : 't');
+    await mkdir(TMPDIR);
+    await chmod(root, 0o711);
     const args = [BIN, 'history', 'query', '--at', moment, '--json', '--config', shop.config];
     const child = spawn(process.execPath, args, {
       env: { ...process.env, TMPDIR },
@@ -102,6 +107,7 @@ test.each(['SIGINT', 'SIGKILL'] as const)(
       expect(await ask()).toEqual({ rows: [] });
       const listeners = await listListeners([child.pid ?? 0, ...(await listChildren(child.pid ?? 0))]);
       if (HAS_OTHER_ACCOUNT) expect(await findOpenListeners(listeners)).toEqual([]);
+      if (HAS_OTHER_ACCOUNT) expect(await findOpenFiles(TMPDIR)).toEqual([]);
       // The node has a fabric and an admin socket, and the command serves the admin API and the snapshots.
       expect(listeners).toHaveLength(4);
       child.kill(signal);
@@ -113,7 +119,7 @@ test.each(['SIGINT', 'SIGKILL'] as const)(
       await expect(ask()).rejects.toThrow();
     } finally {
       child.kill('SIGKILL');
-      await rm(TMPDIR, { recursive: true, force: true });
+      await rm(root, { recursive: true, force: true });
     }
   },
 );

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { chmod, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import {
@@ -12,6 +12,7 @@ import { systemClock } from '../../../../../src/system/machine.ts';
 import { freePorts } from '../../../../../src/system/network.ts';
 import { base64, Etcd } from '../../../../support/etcd.ts';
 import {
+  findOpenFiles,
   findOpenListeners,
   findPrivateProcess,
   HAS_OTHER_ACCOUNT,
@@ -102,6 +103,8 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
         const listeners = await listListeners([await findPrivateProcess(stateDir)]);
         expect(listeners).toHaveLength(2);
         expect(await findOpenListeners(listeners)).toEqual([]);
+        await chmod(site.etcd.dir, 0o711);
+        expect(await findOpenFiles(stateDir)).toEqual([]);
       });
     },
     120_000,
