@@ -33,7 +33,7 @@ export const checkWithProc: OwnerCheck = async ({ clientPort, serverPort }) => {
     const ends = `: ${host}:${hex(clientPort)} ${host}:${hex(serverPort)} `;
     for (const line of table.split('\n').filter((one) => one.includes(ends))) {
       const [uid, , inode] = line.trim().split(/\s+/).slice(7);
-      // A socket that its process has closed has no inode, and may be listed as root's whoever created it.
+      // A socket that its process has closed has no inode, and may be listed as root's even if another user created it.
       if (inode !== '0') return Number(uid) === process.geteuid?.();
     }
   }

@@ -88,7 +88,7 @@ async function assertOwnerIsKnown(check: OwnerCheck): Promise<void> {
   } catch (cause) {
     throw new DrError('E_CONFIG', {
       message:
-        `vlog-dr cannot tell which account connects to a local port (${messageOf(cause)}), ` +
+        `vlog-dr cannot determine which account connects to a local port (${messageOf(cause)}), ` +
         'so it cannot keep other accounts out. The port was not opened.',
       hint: 'On Linux, make /proc/net/tcp readable. On other systems, install `lsof`.',
       cause,

@@ -13,7 +13,7 @@ export const HAS_OTHER_ACCOUNT =
 
 const CURL = ['-q', '--silent', '--noproxy', '*', '--max-time', '20'];
 
-/** Runs a program as `nobody`, and returns its output whether or not it succeeds. */
+/** Runs a program as the other account, and returns its output whether or not it succeeds. */
 async function runAsOtherAccount(command: readonly string[], input = ''): Promise<string> {
   const running = run('setpriv', [...AS_NOBODY, ...command], { cwd: '/' });
   running.child.stdin?.on('error', () => {}).end(input);
