@@ -55,18 +55,17 @@ export class EtcdGateway {
 
   constructor(options: GatewayOptions) {
     this.#options = options;
-    const { requestTimeoutMs, tls = {} } = options;
-    const socketPath = parseSocketPath(options.endpoints[0] ?? '');
+    const { endpoints, requestTimeoutMs, tls = {} } = options;
     // A failed connect proves that nothing was sent, so it must be reported before the request times out.
-    const timeout = Math.ceil(requestTimeoutMs / 2);
+    const via = { timeout: Math.ceil(requestTimeoutMs / 2), socketPath: parseSocketPath(endpoints[0] ?? '') };
     this.#agent = new Agent({
-      connect: createConnector({ timeout, socketPath }, () => currentValue(tls)),
+      connect: createConnector(via, () => currentValue(tls)),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
       maxResponseSize: REPLY_BYTES,
     });
     const identities = new Map<string, Identity>();
-    this.#splitGuard = new SplitGuard(options.endpoints, async (endpoint) => {
+    this.#splitGuard = new SplitGuard(endpoints, async (endpoint) => {
       this.#dbSizes.delete(endpoint);
       identities.delete(endpoint);
       const status = await this.status(endpoint);
