@@ -66,8 +66,8 @@ describeWith('s3', 'the requests to the object store with the default options', 
   const options = { timeout: 2 * WINDOW_MS + 600_000 };
 
   test('an idle native cluster writes nothing', options, async () => {
-    // Without `--data`, the follower compacts nothing, so a shorter window is enough.
-    const { gate, sandbox, follower, idle, busy } = await countNative(WINDOW_MS / 5);
+    // With `--no-data`, the follower compacts nothing, so a shorter window is enough.
+    const { gate, sandbox, follower, idle, busy } = await countNative(WINDOW_MS / 5, '--no-data');
     const reconfiguration = await count({ gate }, async () => {
       await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
       await realClock.sleep(2_000);

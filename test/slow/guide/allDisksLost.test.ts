@@ -51,7 +51,7 @@ test('the guide restores onto servers that were started once, and they keep thei
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'restore-point', 'create', '--name', 'before-the-loss');
   await sandbox.here(0, ['log', 'append', '1'], 'after the point\n');
-  await sandbox.must(0, 'backup', '--data');
+  await sandbox.must(0, 'backup', '--log', '1');
   await replaceAllDisks(sandbox);
   await moveToNewMachine(sandbox);
 
@@ -102,7 +102,7 @@ test('the guide admits and fills servers that were formatted for a new configura
 
 test('without a restore point, init and the guide restore every backed-up entry in place', async () => {
   const sandbox = await startWithEntries();
-  await sandbox.must(0, 'backup', '--data');
+  await sandbox.must(0, 'backup', '--log', '1');
   await replaceAllDisks(sandbox);
   await moveToNewMachine(sandbox);
 

@@ -12,7 +12,7 @@ async function start(...flags: string[]): Promise<CliSandbox> {
 test('restore-in-place restores the log that has a backup, and lists the one that has none', async () => {
   const sandbox = await start('--logs', '2');
   await sandbox.here(0, ['log', 'append', '2'], 'backed up\n');
-  await sandbox.must(0, 'backup', '--data');
+  await sandbox.must(0, 'backup', '--log', '2');
   await sandbox.here(0, ['log', 'append', '1'], 'too late\n');
   await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
   await sandbox.must(0, 'sandbox', 'wipe', 's1');

@@ -40,7 +40,7 @@ class TwoSiteWorkplace implements Workplace {
 
   startService(args: readonly string[]): void {
     const site = args.includes(this.#east.config) ? this.#east : this.#west;
-    expect(args).toEqual(['backup', '--follow', '--data', '--config', site.config]);
+    expect(args).toEqual(['backup', '--follow', '--config', site.config]);
     if (!this.archivers.get(site)?.isRunning) this.archivers.set(site, site.archive());
   }
 

@@ -69,7 +69,7 @@ export class RestateWorkplace implements Workplace {
   }
 
   startService(args: readonly string[]): void {
-    expect(args).toEqual(['backup', '--follow', '--data', '--config', this.config]);
+    expect(args).toEqual(['backup', '--follow', '--config', this.config]);
     this.#follow();
   }
 

@@ -65,7 +65,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     cause: async (lab) => {
       await lab.must('restore-point create');
       for (const log of ['1', '2']) await lab.append(5, log);
-      await lab.must('backup');
+      await lab.must('backup --log 1,2');
       await loseEverything(lab);
     },
   },
@@ -91,7 +91,7 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     cause: async (lab) => {
       await lab.must('restore-point create');
       for (const log of ['1', '2']) await lab.append(5, log);
-      await lab.must('backup');
+      await lab.must('backup --log 1,2');
       await loseEverything(lab);
       await lab.must('restore --to latest --apply');
     },
@@ -108,10 +108,10 @@ export const BACKUP_CASES: readonly NativeCase[] = [
     consents: /accept-loss/,
   },
   {
-    accident: 'all disks are lost after a backup of the entries',
+    accident: 'all disks are lost after a backup without a moment',
     codes: ['ENTRIES_ONLY_IN_REPOSITORY'],
     cause: async (lab) => {
-      await lab.must('backup');
+      await lab.must('backup --log 1');
       await loseEverything(lab);
     },
     consents: /accept-(loss|unproven)/,

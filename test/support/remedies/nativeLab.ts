@@ -31,7 +31,7 @@ export class NativeLab implements RemedyLab {
     const lab = new NativeLab(await CliSandbox.up(...servers, '--repo', 'file:///REPO', ...cluster));
     onTestFinished(() => lab.sandbox.down());
     await lab.append();
-    await lab.must('backup');
+    await lab.must('backup --no-data');
     await followNext(lab, remedy);
   }
 

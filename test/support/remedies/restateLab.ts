@@ -105,7 +105,7 @@ export class RestateLab implements RemedyLab {
   }
 
   /** Starts the follower, and gives it time to clear the findings about backups. */
-  async follow(args: readonly string[] = ['backup', '--follow', '--data']): Promise<CliResult> {
+  async follow(args: readonly string[] = ['backup', '--follow']): Promise<CliResult> {
     await this.killFollower();
     this.#follower = startCli(this.#withConfig(args), { env: { XDG_STATE_HOME: this.file('home') } });
     const startedAt = Date.now();
@@ -113,7 +113,7 @@ export class RestateLab implements RemedyLab {
       (await this.listProblems()).every(
         (code) => !/^(BACKUP_|ARCHIVE_(?!GAP)|RESTORE_TOO_SLOW)/.test(code),
       ) &&
-      (!args.includes('--data') || (await this.#isRestorable(startedAt)));
+      (args.includes('--no-data') || (await this.#isRestorable(startedAt)));
     const running = { code: 0, signal: null, stdout: '', stderr: '' };
     await pollUntil(realClock, CATCHING_UP, hasCaughtUp);
     return await Promise.race([this.#follower.ended, running]);

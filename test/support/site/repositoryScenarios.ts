@@ -37,7 +37,7 @@ export const REPOSITORY_SCENARIOS: Scenario<NativeSite>[] = [
       await site.admin.run('systemctl stop vlog-dr-backup');
       await site.application.progress();
       const backedUp = site.application.acknowledged.map(({ text }) => text);
-      await site.earlier('vlog-dr backup');
+      await site.earlier('vlog-dr backup --log payments');
       await site.application.progress();
       await Promise.all([site.replaceDisks(...SERVERS), emptyMetaStore(site)]);
       await operator.recover({

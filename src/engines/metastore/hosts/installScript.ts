@@ -50,6 +50,8 @@ export async function installScript(installation: Installation): Promise<string>
     `echo ${member} >$new/${marker}`,
     `owner=${owner}`,
     `[ "$(id -u)" != 0 ] || [ -z "$owner" ] || { chown -R "$owner" $new; chown "$owner" . ${LOGS}; }`,
+    // The new data must not be more widely readable than the old.
+    `case $(stat -Lc %a ${state} 2>/dev/null) in *00) chmod go= $new/${state};; *0) chmod o= $new/${state};; esac`,
     `aside ${state}`,
     `[ -z "$logs" ] || for f in ${logPattern}; do aside "$f"; done`,
     ...data.finish(layout),

@@ -24,7 +24,7 @@ test('the commands for backups cover the signed and encrypted archive of a kille
   const empty = await awaitMoment();
   for (const log of ['1', '2']) await sandbox.here(0, ['log', 'append', log], 'a\nb\nc\n');
   await sandbox.here(0, ['log', 'trim', '1', '--to', '3', '--apply', '--yes']);
-  await awaitMoment();
+  const last = await awaitMoment();
   const scraped = await (await fetch(metrics)).text();
   for (const line of ['archive_records_total 6', 'archive_gaps_total 0', 'backed_up 1'])
     expect(scraped).toContain(`\nvlog_dr_${line}\n`);
@@ -48,5 +48,5 @@ test('the commands for backups cover the signed and encrypted archive of a kille
   const batch = (await readdir(dir, { recursive: true })).sort().find((name) => name.includes('-6.batch'));
   await writeFile(join(dir, batch), 'damaged');
   expect(await sandbox.here(3, ['backups', 'verify'])).toMatch(/DAMAGED\s+\S+\.batch/);
-  await sandbox.here(4, ['backups', 'test-restore', '--point', 'latest']);
+  await sandbox.here(4, ['backups', 'test-restore', '--point', last]);
 });

@@ -23,12 +23,12 @@ describe('backups test-restore on real processes', () => {
   beforeAll(async () => {
     sandbox = await CliSandbox.up('--servers', '3', '--repo', 'file:///REPO');
     await sandbox.must(0, 'sandbox', 'load', '--log', '1', '--entries', '30', '--reconfigure-every', '10');
-    await sandbox.must(0, 'backup');
+    await sandbox.must(0, 'backup', '--no-data');
   });
   afterAll(() => sandbox.down());
 
   async function restored(code: number, ...ids: string[]): Promise<TestRestoreResult> {
-    const printed = await sandbox.json(code, 'backups', 'test-restore', ...ids);
+    const printed = await sandbox.json(code, 'backups', 'test-restore', '--no-data', ...ids);
     testRestoreResultSchema.parse(printed);
     return printed as unknown as TestRestoreResult;
   }
