@@ -185,6 +185,6 @@ export interface CreatedPoint<Point = NewPoint<NativePoint> | NewPoint<RestatePo
   readonly point: Point;
   readonly tries: number;
   readonly warnings: readonly string[];
-  /** Restate only: the repository lacks the point's data, so a restore needs copies of the volumes. */
-  readonly needsVolumes?: boolean;
+  /** Restate only. It is a released field of the JSON result. */
+  readonly needsVolumes?: false;
 }

@@ -134,11 +134,9 @@ function pointText({ restorePoint }: Assessment): string[] {
   if (restorePoint === undefined) return [];
   const { id, name, ageSeconds, checkedAt, problems = [] } = restorePoint;
   const title = `${name ?? id}, ${ageText(ageSeconds)} old`;
-  if (problems.length > 0) return folded(`${title}; it cannot be restored`, 'Point       WARN  ');
-  const state =
-    checkedAt === undefined
-      ? 'it needs copies of the volumes, which were not checked'
-      : `all its objects were listed at ${momentText(checkedAt)}, but not read`;
+  if (problems.length > 0 || checkedAt === undefined)
+    return folded(`${title}; it cannot be restored`, 'Point       WARN  ');
+  const state = `all its objects were listed at ${momentText(checkedAt)}, but not read`;
   return folded(`${title}; ${state}`, 'Point       OK    ');
 }
 

@@ -240,7 +240,7 @@ async function listDoubtful(
   return found.flat();
 }
 
-/** Reads each point's data in the repository. A point without any is checked against the reachable nodes. */
+/** Reads each point's data in the repository. A point without any fails, and is checked against the nodes too. */
 async function verifyOfRestate(
   connection: RestateConnection,
   names: readonly string[],

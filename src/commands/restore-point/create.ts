@@ -89,10 +89,5 @@ async function createOfRestate(
   const request = { ...context, points, id: random.ulid(), name, copying };
   const created = await createRestatePoint({ ...context, watch }, request);
   stage.done(plural(created.point.logs.length, 'log'));
-  if (created.needsVolumes)
-    reporter.note(
-      'Copies of the nodes’ volumes taken at any time from now on can be restored to this point, ' +
-        'as long as Restate retains the snapshots and records from before it.',
-    );
   return created;
 }

@@ -18,10 +18,7 @@ export const pointCreatedSchema = z.object({
   pauseMs: z.number(),
   /** The number of attempts that it took to prove that all logs were paused at once. */
   tries: z.number().int().min(1),
-  /**
-   * Restate only: whether the repository lacks the point's data, so that a restore needs copies of the
-   * volumes.
-   */
+  /** Restate only. It is always false, because no point is written without its data. */
   needsVolumes: z.boolean().exactOptional(),
   /** Notes for the operator. None of them prevents a restore. */
   warnings: z.array(z.string()),

@@ -208,10 +208,7 @@ export const assessmentSchema = z.object({
       id: z.string(),
       name: z.string().exactOptional(),
       ageSeconds: z.number(),
-      /**
-       * When its objects were listed, and those that are unusable. Absent if it needs copies of Restate's
-       * volumes.
-       */
+      /** When its objects were listed, and those that are unusable. */
       checkedAt: z.number().exactOptional(),
       problems: z.array(z.string()).exactOptional(),
     })

@@ -22,6 +22,8 @@ export async function lastTestRestore(
   return { testRestore: { ...result, ageSeconds: secondsSince(result.startedAt, now) } };
 }
 
+const WITHOUT_DATA = 'Its data was never copied, so it needs copies of the nodes’ volumes.';
+
 /**
  * Finds the newest restore point of a cluster, and checks that its objects exist. Repository failures are
  * ignored, because they are reported as a separate finding.
@@ -42,7 +44,7 @@ export async function newestPoint(
       typeof cluster === 'bigint'
         ? undefined
         : await findListedAt({ repository, clusterId: cluster as ClusterId });
-    const checked = found && { checkedAt: listedAt ?? now, problems: found.map(describeProblem) };
+    const checked = { checkedAt: listedAt ?? now, problems: found?.map(describeProblem) ?? [WITHOUT_DATA] };
     return { restorePoint: { id, ageSeconds, ...(name !== undefined && { name }), ...checked } };
   } catch {
     return {};

@@ -1,5 +1,5 @@
 import { sumBy } from '../../../core/compare.ts';
-import { DrError, ignorePortError, isPortError } from '../../../core/errors.ts';
+import { causeOf, DrError, ignorePortError, isFailure } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
 import { copiesIn } from '../../../core/restate/logs/endLog.ts';
@@ -32,7 +32,7 @@ interface CreateRequest
   readonly id: string;
   readonly name?: string | undefined;
   /** The means to copy the point's data into the repository. */
-  readonly copying?: BackedUpRestate;
+  readonly copying: BackedUpRestate;
 }
 
 /**
@@ -66,9 +66,9 @@ export async function createRestatePoint(
     await saveSet(request, taken);
 
     const partitions = set.table?.partitions ?? [];
-    const completeBase =
-      copying &&
-      (await orVolumesOnly(() => beginPointBase({ ...copying, clock }, owner.fingerprint, partitions)));
+    const completeBase = await copyOrRefuse(() =>
+      beginPointBase({ ...copying, clock }, owner.fingerprint, partitions),
+    );
     const { partitionSnapshots, warnings } = await snapshotsBefore(context, request, set.table);
     await ignorePortError(() => clock.read());
     const { at, ends, pauseMs, registers, tries } = await pauseLogs({
@@ -102,14 +102,10 @@ export async function createRestatePoint(
   }
   const { point, tries, warnings, completeBase, missing } = made;
   if (missing.length > 0) throw missingRecordsError(missing, hasSnapshots);
-  const base =
-    typeof completeBase === 'function' ? await orVolumesOnly(() => completeBase(point)) : completeBase;
-  if (typeof base === 'string') warnings.push(base);
-  const hasBase = typeof base === 'object';
-  const written = await points.write({ ...point, ...(hasBase && { base: { id: base.id, at: base.at } }) });
-  if (hasBase)
-    await copying?.snapshotCache?.fill(copying, new Bases(points.repository, owner.fingerprint), base);
-  return { point: written, tries, warnings: [...warnings, ...settingWarnings], needsVolumes: !hasBase };
+  const base = await copyOrRefuse(() => completeBase(point));
+  const written = await points.write({ ...point, base: { id: base.id, at: base.at } });
+  await copying.snapshotCache?.fill(copying, new Bases(points.repository, owner.fingerprint), base);
+  return { point: written, tries, warnings: [...warnings, ...settingWarnings], needsVolumes: false };
 }
 
 /** An idle log gets its next segment only when its partition is called, which needs the admin API. */
@@ -221,18 +217,25 @@ async function completeBase(
 }
 
 /**
- * A point without a base can still be restored from copies of the volumes, so a failure to copy becomes a
- * warning. Returns the warning in place of the result.
+ * A point without its data would be lost with the nodes' disks, and would count towards the retention like a
+ * complete one. A failure to copy therefore prevents the point.
  */
-async function orVolumesOnly<T>(copy: () => Promise<T>): Promise<T | string> {
+async function copyOrRefuse<T>(copy: () => Promise<T>): Promise<T> {
   try {
     return await copy();
   } catch (error) {
-    if (!isPortError(error) && !(error instanceof DrError && error.code !== 'E_INTERRUPTED')) throw error;
-    return (
-      'This point can be restored only from copies of the nodes’ volumes, ' +
-      `because its data could not be copied into the repository: ${error.message}`
-    );
+    if (!isFailure(error) || (error instanceof DrError && error.code === 'E_INTERRUPTED')) throw error;
+    throw new DrError('E_NOT_RESTORABLE', {
+      message:
+        `The data could not be copied into the repository: ${causeOf(error)} ` +
+        'No restore point was written, and no log is paused.',
+      hint:
+        error instanceof DrError
+          ? error.hint
+          : 'Run `vlog-dr assess`, remove the cause, and create the point again. If Restate has no ' +
+            '`worker.snapshots.destination`, the configuration must not have `partitionSnapshots`.',
+      cause: error,
+    });
   }
 }
 

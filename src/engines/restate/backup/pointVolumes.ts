@@ -157,8 +157,19 @@ async function isEmpty(registers: RestateContext['cluster']['registers']): Promi
   return (await ignorePortError(() => registers.readAll()))?.size === 0;
 }
 
-/** Whether the point could be restored from copies of the volumes that are taken now. */
+/** Earlier releases wrote a point even if its data could not be copied. */
+const WITHOUT_DATA =
+  'The repository does not hold its data, so it can be restored only from copies of the nodes’ volumes. ' +
+  'Create a complete point with `vlog-dr restore-point create`.';
+
+/** Checks a point against the nodes. A point without data in the repository fails even if the nodes hold it all. */
 export async function verifyRestatePoint(context: RestateContext, found: FoundPoint): Promise<PointCheck> {
+  const check = await checkOnNodes(context, found);
+  return found.point.base === undefined ? { problems: [WITHOUT_DATA, ...check.problems] } : check;
+}
+
+/** Whether the point could be restored from copies of the volumes that are taken now. */
+async function checkOnNodes(context: RestateContext, found: FoundPoint): Promise<PointCheck> {
   const observed = await observeForRestore(context, found, []);
   const { point, set, logs } = observed;
   const ends = set.chains && standstill(set.chains);

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { PortError } from '../../../../src/core/errors.ts';
 import { isWithheld, withheld } from '../../../../src/core/restate/rebuild/atPoint.ts';
 import {
   CHAINS,
@@ -7,8 +8,10 @@ import {
   type Replication,
   type Segment,
 } from '../../../../src/core/restate/values.ts';
+import { newestPoint } from '../../../../src/engines/assess/backups.ts';
 import { pauseLogs, resumeLogs } from '../../../../src/engines/restate/backup/barrier.ts';
 import { createRestatePoint } from '../../../../src/engines/restate/backup/createPoint.ts';
+import { verifyRestatePoint } from '../../../../src/engines/restate/backup/pointVolumes.ts';
 import type { RestateCluster } from '../../../../src/engines/restate/cluster.ts';
 import { decodeChains } from '../../../../src/engines/restate/format/decode.ts';
 import {
@@ -16,12 +19,15 @@ import {
   encodePartitionTable,
   registerValue,
 } from '../../../../src/engines/restate/format/encode.ts';
+import { readBase } from '../../../../src/engines/restate/moments/source.ts';
+import { Bases } from '../../../../src/repository/restate/bases/bases.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
-import { copy, REPLICATION, segment } from '../../../support/restate/evidence.ts';
-import { registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
+import { copy, FINGERPRINT, REPLICATION, segment } from '../../../support/restate/evidence.ts';
+import { exists, registersOfThree, standingCluster } from '../../../support/restate/standingCluster.ts';
+import { sampleRecords } from '../../../support/restateRecords.ts';
 import { VirtualClock } from '../../../support/virtualClock.ts';
 
 /**
@@ -137,7 +143,8 @@ test('resumeLogs restores the settings after a killed attempt, without creating 
   expect(await resumeLogs(parts)).toBe(false);
 });
 
-test('records the snapshots of all partitions even if no node reports on them in time', async () => {
+/** A cluster whose nodes report no partitions, and a request for a point without a snapshot destination. */
+function preparePoint() {
   const busy = new BusyCluster();
   const { registers, ...port } = busy.port();
   const partitions = [0, 1, 2].map((id) => ({ id, logId: id, from: BigInt(id), to: BigInt(id) }));
@@ -149,8 +156,21 @@ test('records the snapshots of all partitions even if no node reports on them in
     ...port,
     partitions: async () => undefined,
     snapshotRepository: async () => 'unknown',
-    registers: { ...registers, readAll, versions },
+    registers: { ...registers, description: { kind: 'restate' }, readAll, versions },
     settings: async () => [],
+    digest: async () => [exists(1n, 9998n)],
+    applicationSettings: async () => [],
+    records: {
+      read: async (_: string, { from, to }: { from: bigint; to: bigint }) => ({
+        records: sampleRecords(0, from, to + 1n).map(({ lsn, createdAt, keys, body }) => ({
+          offset: lsn,
+          createdAtNs: createdAt,
+          keys,
+          body,
+        })),
+        next: to + 1n,
+      }),
+    },
     readTime: async () => Date.now(),
     admins: async () => [{ address: 'http://n1:9070' }],
     observe: async () => {
@@ -175,15 +195,20 @@ test('records the snapshots of all partitions even if no node reports on them in
     expected: { name: 'lab' },
     writtenBy: 'a test',
   };
-  const one = { ...request, id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' };
+  const copying = { ...deps, ...request, repository };
+  return { deps, cluster, repository, request: { ...request, copying, id: '01ARZ3NDEKTSV4RRFFQ69G5FAV' } };
+}
+
+test('records the snapshots of all partitions even if no node reports on them in time', async () => {
+  const { deps, cluster, request } = preparePoint();
   const withoutAdmin = {
     ...cluster,
     admins: async () => [{ address: 'http://n1:9070', problem: 'ENOTFOUND' }],
   };
-  await expect(createRestatePoint({ ...deps, cluster: withoutAdmin }, one)).rejects.toMatchObject({
+  await expect(createRestatePoint({ ...deps, cluster: withoutAdmin }, request)).rejects.toMatchObject({
     code: 'E_UNREACHABLE',
   });
-  expect((await createRestatePoint(deps, one)).warnings).toEqual([
+  expect((await createRestatePoint(deps, request)).warnings).toEqual([
     expect.stringContaining('No node reports'),
   ]);
   const other = { ...request, id: '01ARZ3NDEKTSV4RRFFQ69G5FAW', partitionSnapshots: new MemoryRepository() };
@@ -191,6 +216,42 @@ test('records the snapshots of all partitions even if no node reports on them in
   expect(await request.points.find('latest')).toMatchObject({
     partitionSnapshots: [{ partitionId: 0 }, { partitionId: 1 }, { partitionId: 2 }],
   });
+});
+
+test('a point of a cluster without a snapshot destination holds every record', async () => {
+  const { deps, repository, request } = preparePoint();
+  const { point, needsVolumes } = await createRestatePoint(deps, request);
+  const bases = new Bases(repository, FINGERPRINT);
+  const { logs } = await readBase(bases, bases.refOf(point.base));
+  expect(logs).toMatchObject([0, 1, 2].map((logId) => ({ logId, records: [{ from: 1n, to: 11n }] })));
+  expect(needsVolumes).toBe(false);
+});
+
+test.each(['snapshots', 'records'])('writes no point if its %s cannot be copied', async (part) => {
+  const { deps, cluster, request } = preparePoint();
+  const fail = () => Promise.reject(new PortError('unavailable', { subject: 'get', message: 'no reply' }));
+  const fault =
+    part === 'snapshots'
+      ? { partitionSnapshots: Object.assign(new MemoryRepository(), { get: fail }) }
+      : { cluster: { ...cluster, records: { read: fail } } };
+  const copying = { ...request.copying, ...fault };
+  await expect(createRestatePoint(deps, { ...request, copying })).rejects.toMatchObject({
+    code: 'E_NOT_RESTORABLE',
+    message: expect.stringMatching(/could not be copied.*No restore point was written/),
+  });
+  expect(await request.points.list()).toEqual([]);
+  expect(await resumeLogs(deps)).toBe(false);
+});
+
+test('a point that an earlier release wrote without its data fails verification', async () => {
+  const { deps, cluster, request } = preparePoint();
+  const { base: _, ...point } = (await createRestatePoint(deps, request)).point;
+  const context = { name: 'lab', cluster, processControl: { controlledBy: 'operator', locations: [] } };
+  const { problems } = await verifyRestatePoint(context, { point, repository: 'file:///points' });
+  expect(problems).toEqual([expect.stringContaining('only from copies of the nodes’ volumes')]);
+  const repository = new MemoryRepository();
+  await new RestorePoints(repository).write(point);
+  expect((await newestPoint(repository, FINGERPRINT, point.at)).restorePoint?.problems).toHaveLength(1);
 });
 
 test("rebuilds chains that were backed up during a pause with the operator's original settings", () => {
