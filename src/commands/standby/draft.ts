@@ -4,6 +4,7 @@ import { SIGNING_KEY_ASSUMPTION } from '../../core/restate/application/applicati
 import {
   type FoundProducers,
   listProducerAssumptions,
+  listProducersToRewind,
   NO_PRODUCERS,
   PRODUCERS_WOULD_SKIP,
 } from '../../core/restate/application/producers.ts';
@@ -75,7 +76,7 @@ export function draftFailover(
   );
   const outgrown = observation.fit.outgrown ?? preview.outgrown;
   const isInDoubt = outgrown !== undefined || observation.fit.older !== undefined;
-  const { producers } = ingestion;
+  const producers = listProducersToRewind(ingestion);
   const accepted = listOf<Risk['kind']>(
     isFenced && 'production-fenced',
     acceptsLoss && 'accept-loss',

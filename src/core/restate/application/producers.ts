@@ -33,13 +33,14 @@ export interface ProducedEvent {
   identify(): Producer;
 }
 
-/** Stands for producers that are known to exist, but whose records cannot be read. */
-export const UNKNOWN_PRODUCER: Producer = { id: 'unknown' };
+/** Stands for the producers that an incomplete search may have missed. */
+const UNKNOWN_PRODUCER: Producer = { id: 'unknown' };
 
 export interface FoundProducers {
   readonly producers: readonly Producer[];
   /** False if some of the deduplication data could not be read. */
   readonly isComplete: boolean;
+  readonly hasIngestionApi?: boolean;
 }
 
 export const NO_PRODUCERS: FoundProducers = { producers: [], isComplete: true };
@@ -48,10 +49,16 @@ export const PRODUCERS_WOULD_SKIP =
   'Stop the listed producers before you apply this plan. If one reconnects at its own offset, ' +
   'Restate permanently drops the earlier events that the cluster lacks.';
 
-export function listProducerAssumptions({ isComplete }: FoundProducers): string[] {
+/** An incomplete search does not show that there is no other producer. A long list is cut at its end. */
+export function listProducersToRewind({ producers, isComplete }: FoundProducers): readonly Producer[] {
+  return isComplete ? producers : [UNKNOWN_PRODUCER, ...producers];
+}
+
+export function listProducerAssumptions({ hasIngestionApi }: FoundProducers): string[] {
   return listOf(
-    !isComplete &&
-      'Any clients of the ingestion API are stopped until you rewind them. They could not all be identified.',
+    hasIngestionApi === true &&
+      'No client of the ingestion API sent its first event after the last backed-up record. ' +
+        'Such a client cannot be found, so stop it, and rewind it to its beginning.',
   );
 }
 
@@ -63,6 +70,8 @@ export function describeProducers(
   if (producers === undefined || producers.length === 0) return [];
   const early = `a minute before ${at === undefined ? 'the loss' : formatTime(at)}`;
   const lines = producers.map(({ id, name = id, subscription, topic, partition, target, offset }) => {
+    if (id === UNKNOWN_PRODUCER.id)
+      return `  Any unlisted client of the ingestion API, because the search was incomplete: its offset of ${early}`;
     const facts = listOf(
       subscription === undefined ? `Producer ${printable(name)}` : `Subscription ${subscription}`,
       topic !== undefined && `topic ${printable(topic)}`,

@@ -53,7 +53,7 @@ function formatRelease(release: number): string {
 }
 
 /** A node that was lost before an upgrade stays listed with its old version, so the newest version counts. */
-function findRelease({ versions }: Requirements): number | undefined {
+function findRelease({ versions }: Pick<Requirements, 'versions'>): number | undefined {
   const releases = versions.flatMap((version) => parseRelease(version) ?? []);
   return releases.length === 0 ? undefined : Math.max(...releases);
 }
@@ -81,7 +81,7 @@ export function isDowngradeFrom18(needed: Requirements, node: Candidate): boolea
   return findRelease(needed) === RELEASE_1_8 && (findRange(node)?.most ?? Infinity) < RELEASE_1_8;
 }
 
-export function hasIngestionApi(needed: Requirements): boolean {
+export function hasIngestionApi(needed: Pick<Requirements, 'versions'>): boolean {
   return (findRelease(needed) ?? 0) >= RELEASE_1_8;
 }
 

@@ -1,19 +1,20 @@
 import { isFailure } from '../../../core/errors.ts';
-import {
-  type FoundProducers,
-  NO_PRODUCERS,
-  UNKNOWN_PRODUCER,
-} from '../../../core/restate/application/producers.ts';
+import { type FoundProducers, NO_PRODUCERS } from '../../../core/restate/application/producers.ts';
 import { listKnownSubscriptions } from '../../../core/restate/application/subscriptions.ts';
+import { hasIngestionApi } from '../../../core/restate/nodes/compatibility.ts';
 import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { StandbyCut, StandbyState } from '../../../core/restate/standby/standby.ts';
+import { NODES } from '../../../core/restate/values.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
+import { decodeNodes } from '../format/decode.ts';
 import { decodeProducedEvent } from '../format/producers.ts';
 import type { Records } from '../restore/kafkaOffsets.ts';
+import { openLaterRecords } from '../restore/laterRecords.ts';
 import { findProducers } from '../restore/producers.ts';
 import { raise } from '../restore/registers.ts';
 import type { Standby } from './context.ts';
+import { readRegister } from './state.ts';
 import { findSubscriptions } from './subscriptions.ts';
 
 /**
@@ -56,15 +57,18 @@ export async function findFailoverProducers(
   const noted = failover.hasNewEvents
     ? VERSIONS.some
     : (await context.cluster.registers.get(PRODUCERS))?.version;
-  if (noted === VERSIONS.none) return NO_PRODUCERS;
+  // A standby is seeded only on nodes that are as new as production, and receives no record of a newer release.
+  const { nodes } = await readRegister(context.cluster, NODES, decodeNodes);
+  const hasApi = hasIngestionApi({ versions: nodes.flatMap(({ version }) => version ?? []) });
+  if (noted === VERSIONS.none) return { ...NO_PRODUCERS, hasIngestionApi: hasApi };
   let found: FoundProducers = { producers: [], isComplete: false };
   try {
     if (readsArchive) found = await search(context, failover);
   } catch (error) {
     if (!isFailure(error)) throw error;
   }
-  const isUnidentified = noted === VERSIONS.some && !found.isComplete && found.producers.length === 0;
-  return isUnidentified ? { ...found, producers: [UNKNOWN_PRODUCER] } : found;
+  const isComplete = found.isComplete || (!hasApi && noted === undefined);
+  return { ...found, isComplete, hasIngestionApi: hasApi };
 }
 
 async function search(
@@ -73,7 +77,12 @@ async function search(
 ): Promise<FoundProducers> {
   const records = await openRecords(context, state.source, state.cut);
   const subscriptions = await findSubscriptions(context, state, false);
-  return await findProducers(records, state.cut, listKnownSubscriptions(subscriptions));
+  const later = await openLaterRecords(
+    context.backups,
+    { source: BigInt(state.source.fingerprint) },
+    state.cut,
+  );
+  return await findProducers(records, state.cut, listKnownSubscriptions(subscriptions), later);
 }
 
 /** Opens the archive, with the newest base that precedes the cut. */

@@ -115,12 +115,15 @@ describeWith('s3', 'with a signed and encrypted repository', () => {
       String(at),
       '--accept-unproven',
       'cluster',
+      '--producers-stopped',
       '--apply',
       '--yes',
       '--json',
     ];
     const restored = await recordEffects(begun, async (countConnections) => {
-      const { stdout, stderr } = await cli.must(0, ...command);
+      const { code, stdout, stderr } = await cli.run(command);
+      // The damaged file may be one that lists the producers, which exist from Restate 1.8 on.
+      expect(code, stderr).toBe(JSON.parse(stdout).producers === undefined ? 0 : 3);
       expect(stderr).toContain('Checking whether another base can be used.');
       expect(stderr).not.toContain('runs resume');
       expect(validated('restore', stdout)).toMatchObject({

@@ -64,7 +64,7 @@ test('a failover needs its producers stopped, even without the repository', asyn
   const promote = ['standby', 'promote', '--production-fenced'];
   const repository = join(shop.dir, 'repository');
   await rename(join(repository, 'restate-records'), `${repository}.away`);
-  expect((await standby.must(3, ...promote)).stdout).toMatch(/Producer unknown.*--producers-stopped/s);
+  expect((await standby.must(3, ...promote)).stdout).toMatch(/Any unlisted client.*--producers-stopped/s);
   await rename(`${repository}.away`, join(repository, 'restate-records'));
   await standby.must(4, ...promote, ...APPLY);
   const { stdout } = await standby.must(3, ...promote, '--producers-stopped', ...APPLY);

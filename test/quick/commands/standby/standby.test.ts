@@ -3,10 +3,11 @@ import { draftFailover, draftSwitchover } from '../../../../src/commands/standby
 import { planText } from '../../../../src/commands/standby/text.ts';
 import { toJson } from '../../../../src/core/codec/common.ts';
 import { judgeStandby, type StandbyObservation } from '../../../../src/core/restate/standby/standbyHealth.ts';
-import { CHAINS } from '../../../../src/core/restate/values.ts';
+import { CHAINS, NODES } from '../../../../src/core/restate/values.ts';
 import { Alarms } from '../../../../src/engines/common/follow/alarms.ts';
 import { listStandbyMetrics } from '../../../../src/engines/restate/standby/metrics.ts';
 import { observeArchive } from '../../../../src/engines/restate/standby/observe.ts';
+import { findFailoverProducers } from '../../../../src/engines/restate/standby/producers.ts';
 import { stopProduction } from '../../../../src/engines/restate/standby/stopProduction.ts';
 import { findSubscriptions } from '../../../../src/engines/restate/standby/subscriptions.ts';
 import { writePromotion } from '../../../../src/repository/restate/bases/promotions.ts';
@@ -14,6 +15,7 @@ import { silentReporter } from '../../../../src/system/ports.ts';
 import { realClock } from '../../../support/realClock.ts';
 import { clusterRegisters } from '../../../support/restate/lostCluster.ts';
 import { SampleArchive } from '../../../support/restate/sampleArchive.ts';
+import { registersOfThree } from '../../../support/restate/standingCluster.ts';
 
 const outbox = { enqueued: -1, received: -1, alsoReceived: [] };
 const cut = { at: 100_000, newestAt: 100_000, logs: [0, 1].map((logId) => ({ logId, end: 20n, outbox })) };
@@ -201,6 +203,20 @@ test('a failover needs a consent for older nodes, and another for producers', ()
     needs: ['--accept-loss cluster', '--producers-stopped'],
     given: ['--accept-loss cluster'],
   });
+});
+
+test.each([
+  ['1.8.1', ['--producers-stopped']],
+  ['1.7.12', []],
+])('a failover on %s without a finished search for producers needs %j', async (version, needs) => {
+  const nodes = Buffer.from(registersOfThree().get(NODES).bytes).toString();
+  const bytes = Buffer.from(nodes.replaceAll('"binary_version":null', `"binary_version":"${version}"`));
+  const cluster = {
+    registers: { get: async (key: string) => (key === NODES ? { version: 1, bytes } : undefined) },
+  };
+  const ingestion = await findFailoverProducers({ cluster }, { ...state, hasNewEvents: false }, false);
+  const consents = draftFailover(toEvidence({}), { ...NO_CONSENT, ingestion }).needs;
+  expect(consents.filter((flag) => flag.includes('producers'))).toEqual(needs);
 });
 
 test('a failover says that it cannot pause subscriptions that are in an unknown encoding', async () => {

@@ -130,7 +130,8 @@ describeWith('s3', 'without any copy of a volume', () => {
     await damageSnapshots(`file://${cli.dir}.repo`);
 
     const afterStoring = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"store records"' } };
-    const restore = (to: string) => ['restore', '--to', to, '--apply', '--yes'];
+    // The damaged snapshots cannot be searched for producers, which exist from Restate 1.8 on.
+    const restore = (to: string) => ['restore', '--to', to, '--producers-stopped', '--apply', '--yes'];
     expect((await cli.run(restore('late'), afterStoring)).signal).toBe('SIGKILL');
     for (const command of [restore('early'), ['apply', cli.file('early.json'), '--yes']])
       expect((await cli.must(4, ...command)).stderr).toContain('a part of another restore');
@@ -138,7 +139,8 @@ describeWith('s3', 'without any copy of a volume', () => {
     const atEnd = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"update configuration"' } };
     expect((await cli.run(restore('late'), atEnd)).signal).toBe('SIGKILL');
     const { runs } = await cli.json(0, 'runs', 'list');
-    await cli.must(0, 'runs', 'resume', runs.at(-1).runId, '--yes');
+    const { code, stdout } = await cli.run(['runs', 'resume', runs.at(-1).runId, '--yes', '--json']);
+    expect(code).toBe(JSON.parse(stdout).producers === undefined ? 0 : 3);
     await sandbox.check({ restorePoint: { at: point.at, until } });
   });
 

@@ -17,6 +17,7 @@ import { type CopyRequest, resolveMapping } from '../../../../engines/restate/re
 import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
 import { withDestination } from '../../../../engines/restate/restore/destination.ts';
 import { planSubscriptions } from '../../../../engines/restate/restore/kafkaOffsets.ts';
+import { openLaterRecords } from '../../../../engines/restate/restore/laterRecords.ts';
 import { findClusterSigns, findQuietArchives } from '../../../../engines/restate/restore/oldCluster.ts';
 import { findProducers } from '../../../../engines/restate/restore/producers.ts';
 import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
@@ -65,9 +66,16 @@ export async function restoreFromRepository(
     const subscriptions = copy
       ? []
       : ((await planSubscriptions(old.registers, source, selection)) ?? 'unreadable');
+    const clusters = { source: BigInt(selection.source.fingerprint), configured: current.fingerprint };
+    const openLater = () => openLaterRecords(requireBackups(connection).backups, clusters, selection);
     const ingestion =
       copy === undefined && hasIngestionApi(readRequirements(old))
-        ? await findProducers(source, selection, subscriptions === 'unreadable' ? [] : subscriptions)
+        ? await findProducers(
+            source,
+            selection,
+            subscriptions === 'unreadable' ? [] : subscriptions,
+            await openLater(),
+          )
         : NO_PRODUCERS;
     const settings = await readSavedSettings(connection, selection.source.fingerprint);
     const replayedEdits = involvesRelease17(readRequirements(old), listEmptyNodes(observed))

@@ -10,6 +10,7 @@ import { failingInvocationsSchema } from '../../../../core/restate/application/f
 import {
   type FoundProducers,
   listProducerAssumptions,
+  listProducersToRewind,
   NO_PRODUCERS,
   PRODUCERS_WOULD_SKIP,
   producerSchema,
@@ -191,7 +192,7 @@ export function draftRestoreCluster(
   const replacesLaterCluster =
     current !== request.cluster.id && !life?.signs.some(({ fingerprint }) => fingerprint === current);
   const { subscriptions = [], replayedEdits = [], otherCandidates = [], unread = [] } = request;
-  const { producers } = request.ingestion ?? NO_PRODUCERS;
+  const producers = listProducersToRewind(request.ingestion ?? NO_PRODUCERS);
   const running = judgeSigns(life?.signs ?? [], [selection.source.fingerprint, request.cluster.id]);
   const doubts = [
     ...running.doubts,

@@ -9,6 +9,7 @@ import { observeForRestore } from '../../../../engines/restate/backup/pointVolum
 import { type RestateConnection, requireBackups } from '../../../../engines/restate/connection.ts';
 import { restatePoint } from '../../../../engines/restate/moments/points.ts';
 import { planSubscriptions, type Records } from '../../../../engines/restate/restore/kafkaOffsets.ts';
+import { openLaterRecords } from '../../../../engines/restate/restore/laterRecords.ts';
 import { findProducers } from '../../../../engines/restate/restore/producers.ts';
 import { readRequirements } from '../../../../engines/restate/restore/requirements.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
@@ -29,12 +30,18 @@ export async function restoreOntoVolumes(
   const { point, set } = observed;
   const records = await openRecords(connection, point);
   const subscriptions = (await planSubscriptions(set.registers, records, point)) ?? 'unreadable';
+  const openLater = () =>
+    openLaterRecords(
+      requireBackups(connection).backups,
+      { source: BigInt(point.cluster.fingerprint) },
+      point,
+    );
   const plan = planRestore(observed, {
     plannedAt: Math.floor(app.clock.now() / 1_000),
     acceptLoss: parseAcceptLoss(options, 'restore --from volumes'),
     subscriptions,
     ingestion: hasIngestionApi(readRequirements(set))
-      ? await findProducers(records, point, listKnownSubscriptions(subscriptions))
+      ? await findProducers(records, point, listKnownSubscriptions(subscriptions), await openLater())
       : NO_PRODUCERS,
     areProducersStopped: options.flag('producersStopped'),
   });

@@ -10,6 +10,7 @@ import { type AcceptedLoss, planConsents, type Risk } from '../../../../core/con
 import {
   type FoundProducers,
   listProducerAssumptions,
+  listProducersToRewind,
   NO_PRODUCERS,
   PRODUCERS_WOULD_SKIP,
   producerSchema,
@@ -129,7 +130,7 @@ export function draftRestore(
     ...takenIn(observed),
   ];
   const serving = observed.nodes.filter(({ state }) => state === 'serves').map(({ node }) => node.name);
-  const { producers } = ingestion;
+  const producers = listProducersToRewind(ingestion);
   const { needs, given } = planConsents<Risk>(
     [
       serving.length > 0 && { kind: 'accept-loss', subject: 'all' },
