@@ -59,8 +59,8 @@ steps:
       If a machine is dead but its disk is intact, mount the disk on another machine,
       and start the node there with its original advertised address.
       Restate stops a node that `vlog-dr assess` reports with STORAGE_DATA_LOSS.
-      If such a node has the directory that it last ran with, start it with:
-        $ vlog-dr repair --readmit NAME --apply
+      If such a node has the directory that it last ran with, and not an older copy such as a snapshot, start it with:
+        $ vlog-dr repair --readmit NAME --accept-unproven NAME --apply
     check: { not: { finding: [SERVER_UNREACHABLE, LOGLET_UNSEALABLE, STORAGE_DATA_LOSS] } }
     ifItFails: Nothing was changed. The logs are still waiting for the nodes.
     undo: There is nothing to undo.

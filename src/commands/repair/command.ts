@@ -19,9 +19,9 @@ import { planCopies, restateRepairKind } from './restate/plan.ts';
 export const repairCommand: Command<App, 'repair'> = async (app, _, options) => {
   const connection = await app.connectAny();
   if (connection.engine === 'restate') return repairRestate(app, connection, options);
-  if (options.has('remove', 'rejoin', 'readmit', 'restart', 'resetPartitions'))
+  if (options.has('remove', 'rejoin', 'readmit', 'restart', 'resetPartitions', 'acceptUnproven'))
     throw usageError(
-      '--remove, --rejoin, --readmit, --restart and --reset-partitions apply only to Restate. ' +
+      '--remove, --rejoin, --readmit, --restart, --reset-partitions and --accept-unproven apply only to Restate. ' +
         'See `retire` and `admit`.',
     );
   const { clusterId: id, name } = connection.cluster;
@@ -70,6 +70,7 @@ async function repairRestate(
     remove: options.list('remove'),
     rejoin: options.list('rejoin'),
     readmit: options.list('readmit'),
+    acceptUnproven: options.list('acceptUnproven'),
     restart: options.list('restart'),
     resetPartitions: options.list('resetPartitions'),
     ...(replication !== undefined && { replication }),

@@ -41,6 +41,12 @@ export const repair = [
         'repeat',
         'restate',
       ],
+      [
+        '--accept-unproven <NODE>',
+        'with --readmit: confirm that this node has the directory that it last ran with, not an older copy',
+        'repeat',
+        'restate',
+      ],
       ['--restart <A,…>', 'restart these nodes, such as after freeing a full disk', 'repeat', 'restate'],
       [
         '--reset-partitions <A,…>',

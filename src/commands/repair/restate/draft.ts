@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
+import { type Consents, expandAll, planConsents } from '../../../core/consent.ts';
 import {
   type CopiesState,
   copiesOf,
@@ -76,7 +77,13 @@ export const restateRepairResultSchema = plannedResult(restateRepairPlanSchema.s
 
 export interface RepairRequest extends NodeRequest {
   readonly replication?: Replication;
+  /** The readmitted nodes whose directories the operator confirms to be the latest. */
+  readonly acceptUnproven?: readonly string[];
 }
+
+const MAY_BE_OLDER_COPY =
+  'An older copy of a node’s directory, such as a volume snapshot, passes the same check as the latest one. ' +
+  'If the directory may be such a copy, use `--rejoin` instead of `--readmit`.';
 
 /** Plans the repair of a Restate cluster. Pure. */
 export function draftCopies(observed: CopiesState, request: RepairRequest): Draft<RestateRepairPlan> {
@@ -139,6 +146,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
       'The configuration names `partitionSnapshots`, ' +
         'but the nodes have no `worker.snapshots.destination`, so they cannot take snapshots.',
   );
+  const { needs, given } = planReadmissionConsents(readmit, request.acceptUnproven ?? []);
   const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: toServerId(id), name }));
   const located = ({ id, name, address }: ClusterNode) => ({ id: toServerId(id), name, address });
   const drained = drain.map((node) => ({
@@ -150,15 +158,18 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     kind: 'restate-repair',
     command: 'repair',
     cluster,
-    decision: problems.length > 0 ? 'refuse' : isDone ? 'nothing to do' : 'apply',
+    decision:
+      problems.length > 0 || needs.length > given.length ? 'refuse' : isDone ? 'nothing to do' : 'apply',
     problems: listOf(
       ...problems,
+      problems.length === 0 && needs.length > given.length && MAY_BE_OLDER_COPY,
       ...describeUnrepairable(listShort('none'), snapshots),
       state.snapshotFailure !== undefined &&
         `The partition snapshots were not checked: ${state.snapshotFailure}`,
     ),
-    needs: [],
-    given: [],
+    // A consent is not offered for a plan that it could not make applicable.
+    needs: problems.length > 0 ? given : needs,
+    given,
     assumptions: [
       ...readmit.map(
         ({ name }) =>
@@ -182,6 +193,16 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
     ...(skipsCopies && { skipsCopies }),
     ...((repairsRecords || (movesCopies && !skipsCopies)) && { shortLoglets }),
   };
+}
+
+/** A readmitted node counts towards proving that a record was never stored, which only its latest data can do. */
+function planReadmissionConsents(readmit: readonly ClusterNode[], typed: readonly string[]): Consents {
+  const names = readmit.map(({ name }) => name);
+  const accepted = expandAll(typed, names);
+  return planConsents(
+    readmit.map(({ id, name }) => ({ kind: 'accept-unproven' as const, subject: name, id: toServerId(id) })),
+    ({ subject, id }) => accepted.has(subject) || accepted.has(id),
+  );
 }
 
 /**

@@ -1,9 +1,10 @@
 import { nextCommand } from '../../../core/commandLine.ts';
+import { missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { formatReplication } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
-import { nextByDecision } from '../../../plans/flow.ts';
+import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { planner, runProcedure } from '../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../plans/text.ts';
 import type { RestatePlanKind } from '../../shared/planTarget.ts';
@@ -43,14 +44,15 @@ export const restateRepairKind: RestatePlanKind<RestateRepairPlan> = {
     return [titleOf(plan, goal), ...endingText(plan, { hasUnresolved: plan.problems.length > 0 })].join('\n');
   },
   next: (plan, typed) =>
-    plan.decision === 'refuse'
+    plan.decision === 'refuse' && missingFlags(plan).length === 0
       ? `resolve this problem, and plan again. ${plan.problems[0]}`
       : nextByDecision(plan, typed),
   exitCode: ({ decision, problems }) =>
     decision !== 'apply' && problems.length > 0 ? EXIT.attention : EXIT.done,
-  refuseUnlessApplicable: ({ decision, problems }) => {
-    if (decision !== 'refuse') return;
-    const message = problems.join(' ');
+  refuseUnlessApplicable: (plan) => {
+    if (plan.decision !== 'refuse') return;
+    if (missingFlags(plan).length > 0) refuseByDecision(plan);
+    const message = plan.problems.join(' ');
     throw refusal('E_STILL_NEEDED', { message, hint: 'Resolve the problems above, and plan again.' });
   },
   apply: async (plan, parts) => {

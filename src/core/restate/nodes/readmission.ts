@@ -24,7 +24,7 @@ export function objectToReadmission(
   if (typeof marker === 'string')
     return (
       `The directory of ${name} cannot be checked: ${marker} Run this command on the host of ${name}, ` +
-      'or set `processControl.automatic`. If you have checked the directory yourself, ' +
+      'or set `processControl.automatic`. If you are sure that it is the directory that the node last ran with, ' +
       `run \`restatectl nodes set-storage-state --nodes ${own} --storage-state read-write --force\`, ` +
       'and start the node.'
     );

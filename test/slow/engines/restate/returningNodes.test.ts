@@ -38,7 +38,11 @@ test('a node that was started once without its volume returns with its own data 
   await rm(volume, { recursive: true });
   await rename(unmounted, volume);
   expect(`${(await findMark())?.next}`).toContain(`repair --readmit ${name}`);
-  await cli.must(0, 'repair', '--readmit', name, '--apply', '--yes');
+  const readmit = ['repair', '--readmit', name];
+  expect((await cli.must(3, ...readmit)).stdout).toContain(`--accept-unproven ${name} --apply`);
+  const unconfirmed = await cli.json(4, ...readmit, '--apply', '--yes');
+  expect(unconfirmed.error.code).toBe('E_CONSENT_MISSING');
+  await cli.must(0, ...readmit, '--accept-unproven', name, '--apply', '--yes');
   const { logServers } = await assess();
   expect(logServers.find((server) => server.id === name)).toMatchObject({
     state: 'ok',

@@ -39,12 +39,13 @@ function plan(
     locations: [1, 2, 3].map((id) => ({ name: `n${id}`, address: `http://n${id}` })),
     ...changes,
   };
-  const { decision, problems, actions, replication, assumptions } = planCopies(state, {
+  const { decision, needs, problems, actions, replication, assumptions } = planCopies(state, {
     replace: [],
     ...request,
   });
   return {
     decision,
+    needs,
     replication,
     assumptions,
     problems: problems.join(' '),
@@ -159,10 +160,14 @@ describe('copies that exist but do not work', () => {
 });
 
 describe('readmitting a node that is marked as having lost its data', () => {
-  const marked = (directory: OfflineMarker | string, storageState: StorageState = 'data-loss') =>
+  const marked = (
+    directory: OfflineMarker | string,
+    storageState: StorageState = 'data-loss',
+    acceptUnproven = ['n3'],
+  ) =>
     plan(
       [1, 2],
-      { readmit: ['n3'] },
+      { readmit: ['n3'], acceptUnproven },
       { nodes: [node(1), node(2), { ...node(3), storageState }], directories: new Map([['n3', directory]]) },
     );
 
@@ -170,6 +175,18 @@ describe('readmitting a node that is marked as having lost its data', () => {
     expect(marked({ nodeId: 3, fingerprint: 7n })).toMatchObject({
       decision: 'apply',
       steps: 'stop n3, readmit N3, start n3, await n3 in the store',
+    });
+  });
+
+  test.each([
+    [[], 'refuse'],
+    [['n2'], 'refuse'],
+    [['N3'], 'apply'],
+    [['all'], 'apply'],
+  ])('needs a consent, because the directory may be an older copy: %j', (accepted, decision) => {
+    expect(marked({ nodeId: 3, fingerprint: 7n }, 'data-loss', accepted)).toMatchObject({
+      decision,
+      needs: ['--accept-unproven n3'],
     });
   });
 
