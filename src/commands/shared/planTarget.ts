@@ -81,14 +81,25 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
     assertChangeable: async (saved) => {
-      // After the loss of a zone, both checks can wait for a timeout.
+      // After the loss of a zone, each check can wait for a timeout.
       await Promise.all([
         connection.engine === 'native' && assertOneCluster(connection.cluster),
         assertTargetAgrees(drivers, connection, saved),
+        connection.engine === 'restate' && assertRebuildAllowed(connection, saved),
       ]);
     },
     openContext: (evidence, { journal }) => openRun(drivers, connection, evidence, { runs, journal }),
   };
+}
+
+/** A saved plan or an interrupted run may be older than the cluster's replacement. */
+async function assertRebuildAllowed(
+  connection: RestateConnection,
+  { plan, evidence }: SavedPlan,
+): Promise<void> {
+  if (plan.kind !== 'rebuild-registers') return;
+  const { assertMayBeRebuilt } = await import('../../engines/restate/moments/lineage/replacement.ts');
+  await assertMayBeRebuilt(connection, evidence);
 }
 
 async function assertTargetAgrees(

@@ -14,11 +14,12 @@ import { inflect, listOf, plural } from '../../../core/text.ts';
 import { refuseDivergence } from '../../../engines/common/memberAgreement.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
+import { assertMayBeRebuilt } from '../../../engines/restate/moments/lineage/replacement.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { finishPlan } from '../../../plans/flow.ts';
 import type { App } from '../../shared/app.ts';
 import type { RegistersConsent } from './consent.ts';
-import { observeForRebuild } from './observe.ts';
+import { assertNotSealed, observeForRebuild } from './observe.ts';
 import { planRegisters, registersKind } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -41,6 +42,7 @@ export async function rebuildRegisters(
   refuseOthers(options);
   const stated = statedIn(app, options);
   const evidence = evidenceFrom(app, options);
+  await assertMayBeRebuilt(connection, evidence);
   const stage = app.reporter.stage('querying every node');
   const extra = { ...evidence, stated };
   const observation = await observeForRebuild(connection, extra, newEtcd && remains);
@@ -48,6 +50,7 @@ export async function rebuildRegisters(
   stage.done(
     `${answering.length} of ${plural(observation.nodes.length, 'node')} ${inflect(answering.length, 'answers', 'answer')}`,
   );
+  await assertNotSealed(connection, observation);
   if (newEtcd === undefined) {
     assertExamined(observation.store);
     assertNoneIgnored(observation, remains);

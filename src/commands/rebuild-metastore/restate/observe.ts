@@ -3,8 +3,10 @@ import { findSplitStore } from '../../../core/findings/restate/checks/metaStore.
 import type { IgnoredRegister } from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
+import { findSealedProduction } from '../../../engines/assess/restate/moves.ts';
 import { observeLostMajority } from '../../../engines/restate/archive/lostMajority.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
+import type { RestateContext } from '../../../engines/restate/context.ts';
 import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
 import { findIgnoredRegisters } from '../../../engines/restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
@@ -41,6 +43,22 @@ export async function observeForRebuild(
   if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };
   const unread = `The logs were not compared with the repository, which could not be read: ${problem}`;
   return { ...observation, damaged: [...observation.damaged, unread] };
+}
+
+/** A rebuild would reopen the logs of a production that a switchover has sealed. */
+export async function assertNotSealed(
+  context: RestateContext,
+  observation: RestateObservation,
+): Promise<void> {
+  const [sealed] = (await findSealedProduction(context, observation)) ?? [];
+  if (sealed !== undefined)
+    throw refusal('E_WRONG_CLUSTER', {
+      message: sealed.message,
+      hint:
+        sealed.next === undefined
+          ? 'Run `vlog-dr assess` with the configuration of the standby.'
+          : `Run \`${sealed.next}\`.`,
+    });
 }
 
 /**

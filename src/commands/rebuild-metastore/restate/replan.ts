@@ -15,7 +15,7 @@ import type { Reporter } from '../../../system/ports.ts';
 import type { RestateApplying } from '../../shared/planTarget.ts';
 import type { RegistersConsent } from './consent.ts';
 import { draftRegisters, planNewEtcd } from './draft.ts';
-import { observeForRebuild } from './observe.ts';
+import { assertNotSealed, observeForRebuild } from './observe.ts';
 import { copiesFirst } from './pendingEnds.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -36,6 +36,7 @@ export async function replanAndSave(
   const remains =
     planned && admin && (await observeEtcd(admin, { given: named, replace: planned.replace ?? [] }));
   const observation = await observeForRebuild(input, extra, remains);
+  await assertNotSealed(input, observation);
   const { command, stated } = plan;
   const newEtcd = remains && planned && planNewEtcd(remains, planned);
   const request = { command, stated, newEtcd, consent: readConsent(plan) };

@@ -1,5 +1,5 @@
 import { readFile, writeFile } from 'node:fs/promises';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { CHAINS, EPOCH_PREFIX, lastReplicated } from '../../../../src/core/restate/values.ts';
 import { decodeChains, decodeEpoch } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeEpoch } from '../../../../src/engines/restate/format/encode.ts';
@@ -8,6 +8,7 @@ import { urlOf } from '../../../../src/lab/sandbox/layout.ts';
 import { nodeConfigPath } from '../../../../src/lab/sandbox/restate/members.ts';
 import { startCli } from '../../../support/cli.ts';
 import { describeWith } from '../../../support/programs.ts';
+import { replaceAllNodes } from '../../../support/restate/newNodes.ts';
 import { recordEffects } from '../../../support/restate/production.ts';
 import { awaitAlarm, type Site, upTwoSites } from '../../../support/restate/twoSites.ts';
 import { eventually, isDone } from '../../../support/restate.ts';
@@ -193,6 +194,27 @@ describeWith('s3', 'a standby of three nodes', () => {
     await east.apply('switchover', '--production', west.config);
     sandbox.state = east.state;
     await empty(west);
+    await sandbox.check();
+  });
+
+  test('that is lost after the permanent seal is replaced by a restore, and not by a rebuild', async () => {
+    const { sandbox, east, west, gate, partitionSnapshots } = await upTwoSites(1);
+    const archiver = east.archive();
+    const load = sandbox.startLoad();
+    const follower = west.follow();
+    await follower.until('following');
+    await sandbox.until(load, 10);
+    await west.caughtUp();
+    gate.isReadOnly = false;
+    const afterSeal = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"stop production"' } };
+    await west.cli.run(['standby', 'switchover', '--production', east.config, ...APPLY], afterSeal);
+    await Promise.all([follower.stop('SIGKILL'), archiver.stop('SIGKILL')]);
+    await west.nodes('kill');
+    const { error } = await east.ask('rebuild-metastore', '--from-loglets', ...APPLY);
+    expect(error.message).toContain('A switchover has sealed');
+    vi.stubEnv('RESTATE_WORKER__SNAPSHOTS__DESTINATION', partitionSnapshots.url);
+    await replaceAllNodes(sandbox, ['x1']);
+    await east.cli.must(0, 'restore', '--to', 'latest', ...APPLY);
     await sandbox.check();
   });
 

@@ -2,6 +2,7 @@ import { type DrError, refusal } from '../../../../core/errors.ts';
 import { describeCluster, findLineage, type Lineage } from '../../../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { type RestateConnection, requireBackups } from '../../connection.ts';
+import { orUnreadable } from '../../observe/backedUp.ts';
 import { cachedNodes } from '../../observe/identity.ts';
 
 /**
@@ -72,6 +73,17 @@ export async function assertNotReplaced(
   const lineage = await readLineage(connection);
   if (lineage === undefined || lineage.current === connection.fingerprint) return;
   if (lineage.isPromoted || !onlyIfPromoted) throw clusterReplaced(connection, lineage.current);
+}
+
+/**
+ * A rebuild would let a replaced cluster call the deployments beside its replacement. An unreadable repository must
+ * not prevent a rebuild, whose plan reports it. Without the backups, a restore counts as a rehearsal.
+ */
+export async function assertMayBeRebuilt(
+  connection: RestateConnection,
+  { useRepository }: { readonly useRepository: boolean },
+): Promise<void> {
+  await orUnreadable(() => assertNotReplaced(connection, { onlyIfPromoted: !useRepository }));
 }
 
 function clusterReplaced(connection: RestateConnection, replacement: bigint): DrError {
