@@ -82,9 +82,12 @@ export async function work(estate: Estate, cluster = estate.production): Promise
 
 export const appendOnly: Step = (estate) => appendEntries(estate, estate.production);
 
-export async function backUpData(estate: Estate, { site }: Generation): Promise<boolean> {
-  const problem = describeFailure('backup', await run(site, 'backup', { data: true }));
-  return checkStep(estate, CAN_BACK_UP, problem);
+/** A single backup must be as restorable as a follower's. */
+export async function backUpData(estate: Estate, cluster: Generation): Promise<boolean> {
+  const problem = describeFailure('backup', await run(cluster.site, 'backup', { data: true }));
+  if (!checkStep(estate, CAN_BACK_UP, problem)) return false;
+  await addBackup(estate, { cluster, at: estate.world.scheduler.now, state: 'retained' });
+  return true;
 }
 
 export async function namePoint(estate: Estate, cluster = estate.production): Promise<void> {
@@ -140,9 +143,9 @@ async function trickle(estate: Estate, objects: number): Promise<void> {
   const client = site.client(logId);
   for (let n = 0; n < objects && !estate.isOver; n += 1) {
     await append({ world, site, record }, { client, logId }, [`small/${world.process('append').name}`]);
+    await world.sleep(10);
     await backUpData(estate, production);
   }
-  await world.sleep(10);
 }
 
 /** Leaves a few objects fewer than a merge needs, in a loglet of their own. */
