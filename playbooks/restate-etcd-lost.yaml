@@ -152,6 +152,23 @@ steps:
     verify: { not: { finding: METASTORE_STALE } }
     ifItFails: *fails
     undo: *undo
+  - do: run
+    id: services
+    phase: recovery
+    title: Recover the deployments and rules from the partitions
+    when: { finding: SERVICES_MISSING }
+    why: >-
+      The rebuild could not read the partitions' copy, and has left it intact. If the logs were trimmed, copy the data
+      directory of a worker node to ./node-copy, and run `vlog-dr rebuild-metastore --from-data-dir node-copy --apply`.
+    command: rebuild-metastore
+    needs: { finding: SERVICES_MISSING }
+    consents:
+      accept-loss: >-
+        The partitions permanently discard the only copy of the deployments, Kafka subscriptions or rules, and you must
+        enter them again. To lose nothing, supply a copy of a node's directory instead.
+    verify: { not: { finding: SERVICES_MISSING } }
+    ifItFails: The partitions keep their copy. Supply a source for it, and resume the playbook.
+    undo: This cannot be undone. A copy that the partitions have discarded does not return.
   - do: manual
     id: deployments
     phase: recovery

@@ -27,7 +27,10 @@ export const rebuildMetastore = [
         'native',
       ],
       ['--from-metastore <DIR|URL...>', 'surviving members or copies of the lost MetaStore', 'native'],
-      ['--from-data-dir <DIR...>', 'data directories of dead LogServers; they are only read'],
+      [
+        '--from-data-dir <DIR...>',
+        "data directories of dead LogServers, or copies of Restate nodes' directories; they are only read",
+      ],
       ['--into <URL|DIR>', 'write to this MetaStore instead of the configured one', 'native'],
       [
         '--replication <COPIES>',
@@ -51,7 +54,7 @@ export const rebuildMetastore = [
       ],
       [
         '--accept-loss <LOG...>',
-        'give up entries that only unreachable servers may have, in these logs or in `all`',
+        'give up entries that only unreachable servers may have, in these logs or in `all`; on Restate, also `deployments` or `rules`',
       ],
       ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs or Restate nodes, or for `all`'],
       [

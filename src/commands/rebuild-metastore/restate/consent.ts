@@ -1,5 +1,6 @@
 import type { AcceptedLoss, Risk } from '../../../core/consent.ts';
 import { logId, type ServerId } from '../../../core/ids.ts';
+import { SERVICE_NOUNS } from '../../../core/restate/application/recoveredServices.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import type { PlannedRegister, RestateLogPlan } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
@@ -88,13 +89,19 @@ function oldStoreCouldReturn(
   return members.length > 0 && silent.length > members.length / 2;
 }
 
-/** `all` covers every log and node, but not the guesses for the cluster. A node can be given by its name or its id. */
+/**
+ * `all` covers every log and node, but not the guesses for the cluster, the deployments or the rules. A node can be
+ * given by its name or its id.
+ */
 export function isGiven(
   { kind, subject }: Risk,
   { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed }: RegistersConsent,
   nodes: RebuiltSet['nodes'],
 ): boolean {
-  if (kind === 'accept-loss') return acceptLoss.has(subject);
+  if (kind === 'accept-loss') {
+    const isOfServices = Object.values<string>(SERVICE_NOUNS).includes(subject);
+    return isOfServices && acceptLoss.names ? acceptLoss.names.includes(subject) : acceptLoss.has(subject);
+  }
   const node = nodes.find(({ id, name }) => subject === (kind === 'lost' ? name : toServerId(id)));
   const spellings = node === undefined ? listOf(subject) : [node.name, toServerId(node.id)];
   if (kind === 'accept-unproven')

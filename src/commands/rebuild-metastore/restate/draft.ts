@@ -37,6 +37,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
 import type { RebuildObservation } from './observe.ts';
+import { describeOnlyCopy, discardRisk } from './onlyCopies.ts';
 import { describeEnds, handOver, listPendingLogs, withHandedOver, withoutLateCopy } from './pendingEnds.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -86,13 +87,18 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     observation.handover,
   );
   const isUnchanged = newEtcd === undefined && registers.every(({ action }) => action === 'keep');
+  // A plan with other work leaves the only copies alone, so that an urgent repair never requires giving them up.
+  const onlyCopies = (observation.onlyCopies ?? []).filter(
+    ({ key }) => isUnchanged || isGiven(discardRisk(key), consent, rebuilt.nodes),
+  );
   // No consent can override a contradiction, and a plan that writes nothing guesses nothing.
   const risks =
     verdict === 'contradiction'
       ? []
-      : consentNeeded(rebuilt, extras.unknowns, { observation, newEtcd, isChecked }).filter(
-          ({ kind }) => !isUnchanged || kind !== 'accept-unproven',
-        );
+      : [
+          ...consentNeeded(rebuilt, extras.unknowns, { observation, newEtcd, isChecked }),
+          ...onlyCopies.map(({ key }) => discardRisk(key)),
+        ].filter(({ kind }) => !isUnchanged || kind !== 'accept-unproven');
   const inputs = [
     ...rebuilt.problems.flatMap(({ input }) => input ?? []),
     ...(newEtcd === undefined ? [] : listMissingCopies(newEtcd)),
@@ -144,6 +150,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     ...(archivedUntil === undefined ? [] : [compareRecoveries({ missing, archivedUntil })]),
     ...findProblems(rebuilt, observation, { ...body, decision }),
     ...describeEnds(body),
+    ...onlyCopies.map(describeOnlyCopy),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };

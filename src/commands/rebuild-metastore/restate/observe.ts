@@ -1,6 +1,9 @@
 import { refusal } from '../../../core/errors.ts';
 import { findSplitStore } from '../../../core/findings/restate/checks/metaStore.ts';
-import type { IgnoredRegister } from '../../../core/restate/application/recoveredServices.ts';
+import type {
+  IgnoredRegister,
+  RecoveredRegister,
+} from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { findSealedProduction } from '../../../engines/assess/restate/moves.ts';
@@ -10,12 +13,15 @@ import type { RestateContext } from '../../../engines/restate/context.ts';
 import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
 import { findIgnoredRegisters } from '../../../engines/restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { findOnlyCopies } from '../../../engines/restate/observe/recoverServices.ts';
 import { findShiftedLogs } from '../../../engines/restate/observe/shiftedLogs.ts';
 
 export interface RebuildObservation extends RestateObservation {
   /** Absent if the repository holds nothing of the cluster, or could not be read. */
   readonly backedUp?: BackedUp;
   readonly ignoredRegisters?: readonly IgnoredRegister[];
+  /** The ignored registers whose version in the partitions no source has. */
+  readonly onlyCopies?: readonly RecoveredRegister[];
   /** It is looked for only if nodes are given up. */
   readonly lostMajority?: LostMajority | undefined;
 }
@@ -35,9 +41,12 @@ export async function observeForRebuild(
   const split = observed.store.kind === 'builtin' ? findSplitStore(observed.store.health) : undefined;
   if (split !== undefined)
     throw refusal('E_CONTRADICTION', { message: split.message, hint: 'Then run `vlog-dr assess`.' });
+  const ignoredRegisters = await findIgnoredRegisters(deps.cluster, observed);
+  const { replicas = [] } = observed.evidence;
   const observation = {
     ...observed,
-    ignoredRegisters: await findIgnoredRegisters(deps.cluster, observed),
+    ignoredRegisters,
+    onlyCopies: await findOnlyCopies(deps, ignoredRegisters, { replicas, dataDirs: extra.dataDirs }),
     lostMajority: extra.stated.lost && (await observeLostMajority(deps, observed.evidence)),
   };
   if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };

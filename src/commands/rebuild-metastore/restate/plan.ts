@@ -6,7 +6,7 @@ import { refusal } from '../../../core/errors.ts';
 import { adviseStarting, adviseStartingFirst } from '../../../core/findings/restate/silentNodes.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
 import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
-import { type Advice, adviceText } from '../../../core/text.ts';
+import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
@@ -15,8 +15,10 @@ import { completePlan, runProcedure } from '../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../shared/planTarget.ts';
 import { registersSteps } from './apply.ts';
 import { draftRegisters, type RegistersPlanInput } from './draft.ts';
+import { adviseSaving, listDiscarded, nameRegisters } from './onlyCopies.ts';
 import { registersRequirements } from './requirements.ts';
 import type { RegistersPlan } from './schema.ts';
+import type { RegistersOutcome } from './settle.ts';
 import { registersText, verdictText, writtenText } from './text.ts';
 
 export function planRegisters(input: RegistersPlanInput) {
@@ -25,13 +27,7 @@ export function planRegisters(input: RegistersPlanInput) {
 }
 
 export const registersKind: RestatePlanKind<RegistersPlan> = {
-  recap: (plan) => [
-    `Verdict: ${verdictText(plan)}.`,
-    // On Restate, the records in `possiblyLost` are kept.
-    recapLoss(
-      plan.logs.map(({ logId, loss }) => ({ logId, verdict: plan.verdict, loss: { lost: loss.lost } })),
-    ),
-  ],
+  recap: (plan) => [`Verdict: ${verdictText(plan)}.`, ...recapLosses(plan)],
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   hidesEvidence: true,
@@ -43,7 +39,8 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   wayWithoutLoss: (plan, { command }) =>
     (plan.newEtcd && adviseKeepingData(plan.newEtcd, listGiven(plan, command), command)) ??
     adviseRestoring(plan) ??
-    adviseBringingBack(plan),
+    adviseBringingBack(plan) ??
+    adviseSavingFirst(plan),
   refuseUnlessApplicable,
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
@@ -66,14 +63,35 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
         ...applied,
       },
       text: writtenText(done, applied),
-      next: applied.results.every(({ writable }) => writable)
-        ? '`vlog-dr verify`, and then `vlog-dr backup`, ' +
-          'because a backup holds metadata that the log-servers do not have.'
-        : '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.',
+      next: adviseAfterApply(applied),
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };
   },
 };
+
+function recapLosses({ logs, verdict, needs }: RegistersPlan): string[] {
+  const discarded = listDiscarded(needs);
+  return listOf(
+    // On Restate, the records in `possiblyLost` are kept.
+    (discarded.length === 0 || logs.some(({ loss }) => loss.lost.length > 0)) &&
+      recapLoss(logs.map(({ logId, loss }) => ({ logId, verdict, loss: { lost: loss.lost } }))),
+    discarded.length > 0 && `Loss: ${nameRegisters(discarded)} that only the partitions have.`,
+  );
+}
+
+function adviseAfterApply({ results, services = [] }: Omit<RegistersOutcome, 'plan'>): Advice {
+  if (results.some(({ writable }) => !writable))
+    return '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.';
+  const unsaved = services.flatMap(({ key, isOnlyCopy }) => (isOnlyCopy ? key : []));
+  return unsaved.length > 0
+    ? adviseSaving(unsaved)
+    : '`vlog-dr verify`, and then `vlog-dr backup`, because a backup holds metadata that the log-servers do not have.';
+}
+
+function adviseSavingFirst(plan: RegistersPlan): string | undefined {
+  const unsaved = listDiscarded(missingFlags(plan));
+  return unsaved.length === 0 ? undefined : adviseSaving(unsaved);
+}
 
 function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined {
   // `assess` says whether the nodes must be emptied before the restore.
@@ -145,6 +163,13 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
       (missing) =>
         'Run `vlog-dr assess`, which explains the restore. ' +
         `To continue with the shorter logs instead, add ${missing.join(' ')}.`,
+    );
+  const saving = adviseSavingFirst(plan);
+  if (saving !== undefined)
+    refuseByDecision(
+      plan,
+      'E_CONSENT_MISSING',
+      (missing) => `${capital(saving)}. If that is impossible, accept the loss with ${missing.join(' ')}.`,
     );
   refuseByDecision(plan);
 }

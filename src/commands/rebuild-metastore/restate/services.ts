@@ -12,6 +12,7 @@ import { planServices } from '../../../engines/restate/observe/recoverServices.t
 import { RETRYING } from '../../../engines/restate/registers/patch.ts';
 import { type Steps, stepResult } from '../../../runs/step.ts';
 import { retry } from '../../../system/retry.ts';
+import { listDiscarded } from './onlyCopies.ts';
 import type { RegistersApplyInput, SavedInput } from './replan.ts';
 
 const foundStepSchema = z.strictObject({
@@ -75,6 +76,7 @@ async function findServices(input: SavedInput, tails: readonly RestateLogResult[
     isFromBackup: hasUnknown('SERVICES_SINCE_BACKUP'),
     mayHaveRestarted:
       hasUnknown('SERVICES') || (plan.ignoredRegisters ?? []).some(({ key }) => key === SCHEMA),
+    mayDiscard: listDiscarded(plan.given),
   });
   const values = new Map(
     planned.flatMap(({ result, value }) => (value ? [[result.key, value] as const] : [])),

@@ -42,13 +42,16 @@ export const recoveredRegisterSchema = z.object({
   key: z.enum(SERVICE_KEYS),
   /**
    * `current`: no partition has a later version than the store. `recovered`: the store has received the
-   * partitions' version. `merged`: both had changes of their own. `lost`: the partitions' version was not found.
+   * partitions' version. `merged`: both had changes of their own. `lost`: the partitions' version was not found,
+   * and the operator gave it up.
    */
   outcome: z.enum(['current', 'recovered', 'merged', 'lost', 'unchecked']),
   /** The highest version that a partition had applied. Absent if none had. */
   appliedVersion: z.number().int().min(1).exactOptional(),
   /** The source of the partitions' version, or the reason why there is none. */
   detail: z.string().exactOptional(),
+  /** Present if the register was left unchanged because no source has the partitions' version. */
+  isOnlyCopy: z.literal(true).exactOptional(),
   /** The deployments, subscriptions and Kafka clusters of the partitions' version that a merge left out. */
   leftOut: z.array(z.string()).exactOptional(),
   withoutJsonSchemas: z.array(z.string()).exactOptional(),
@@ -72,7 +75,7 @@ const ENTER_AGAIN = {
 } as const;
 
 export function describeRecovered(register: RecoveredRegister): string[] {
-  const { key, outcome, detail, leftOut = [], withoutJsonSchemas } = register;
+  const { key, outcome, detail, isOnlyCopy, leftOut = [], withoutJsonSchemas } = register;
   const noun = SERVICE_NOUNS[key];
   return listOf(
     outcome === 'recovered' && `The ${noun} were recovered from ${detail}.`,
@@ -80,7 +83,11 @@ export function describeRecovered(register: RecoveredRegister): string[] {
     leftOut.length > 0 && `These earlier entries were left out: ${names(leftOut)}.`,
     outcome === 'lost' &&
       `NOT RECOVERED: the ${noun} that the partitions used, because ${detail}. ${ENTER_AGAIN[key]}`,
+    isOnlyCopy &&
+      `NOT RECOVERED YET: the ${noun} that the partitions use, because ${detail}. ` +
+        `The partitions still have them. Do not change the ${noun} until they are recovered.`,
     outcome === 'unchecked' &&
+      !isOnlyCopy &&
       `NOT CHECKED: whether the partitions have later ${noun} (${detail}). ` +
         `Run \`vlog-dr assess\` before you change the ${noun}.`,
     ...describeMissingJsonSchemas(withoutJsonSchemas),

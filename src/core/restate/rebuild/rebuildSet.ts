@@ -205,7 +205,7 @@ function listUnknowns(
       what: 'services and deployments',
       consequence:
         'The recovery reads them from the logs once the nodes have joined. If the logs were trimmed, it ' +
-        'needs one of the following sources now, or you must register every deployment again.',
+        'needs one of the following sources, and leaves them in the partitions until you supply it.',
       supply: `${BACKUP}, ${PARTITION_FILES}`,
       guessed: false,
       mayBeMissing: true,
@@ -217,7 +217,7 @@ function listUnknowns(
       what: `services and deployments that were registered after ${schema.set.name}`,
       consequence:
         'The recovery reads them from the logs once the nodes have joined. If the logs were trimmed, it ' +
-        'needs one of the following sources now, or you must register them again.',
+        'needs one of the following sources, and leaves them in the partitions until you supply it.',
       supply: `a newer backup, ${PARTITION_FILES}`,
       guessed: false,
       mayBeMissing: true,

@@ -2,6 +2,7 @@ import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import {
   findAppliedVersion,
+  type IgnoredRegister,
   type RecoveredRegister,
   SERVICE_KEYS,
   type ServiceKey,
@@ -33,6 +34,8 @@ export interface ServicesRequest {
   readonly isFromBackup: boolean;
   /** The store's deployments may have begun again at version 1. */
   readonly mayHaveRestarted: boolean;
+  /** The registers whose copy in the partitions the operator gives up if no source has it. */
+  readonly mayDiscard: readonly ServiceKey[];
 }
 
 export interface ServiceChange {
@@ -79,6 +82,26 @@ export async function planServices(
   );
 }
 
+/** Returns the ignored registers of a running cluster whose version in the partitions no source has. */
+export async function findOnlyCopies(
+  context: RestateContext,
+  ignored: readonly IgnoredRegister[],
+  {
+    replicas,
+    dataDirs,
+  }: { readonly replicas: readonly ReplicaStatus[]; readonly dataDirs: readonly string[] },
+): Promise<RecoveredRegister[]> {
+  if (ignored.length === 0) return [];
+  const changes = await planServices(context, {
+    serving: replicas.flatMap(({ partitionId, leads }) => (leads ? partitionId : [])),
+    dataDirs,
+    isFromBackup: false,
+    mayHaveRestarted: ignored.some(({ key }) => key === SCHEMA),
+    mayDiscard: [],
+  });
+  return changes.flatMap(({ result }) => (result.isOnlyCopy ? result : []));
+}
+
 function unchecked(key: ServiceKey, detail: string): ServiceChange {
   return { before: 0, result: { key, outcome: 'unchecked', detail } };
 }
@@ -120,6 +143,9 @@ async function planRegister(
     if (search.failures.size > 0) return unchecked(key, [...search.failures].join('; '));
     const [unusable] = search.unusable;
     const detail = `no log and no readable partition store has version ${applied}${unusable ? ` (${unusable})` : ''}`;
+    // The copy is still on the nodes' disks, from which the operator can supply it.
+    if (!input.mayDiscard.includes(key))
+      return { before, result: { key, outcome: 'unchecked', detail, isOnlyCopy: true } };
     return change(key === RULES ? mergeRuleBooks(stored, {}, version) : stored, { outcome: 'lost', detail });
   }
   const owner = { backups, fingerprint: input.set.nodes?.fingerprint ?? 0n };

@@ -1,5 +1,8 @@
+import { cp, stat } from 'node:fs/promises';
+import { resolve } from 'node:path';
 import { expect, test } from 'vitest';
 import { parse } from 'yaml';
+import { shellWords } from '../../../../src/core/commandLine.ts';
 import { RULES, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { emptySchema, SERVICE_CODECS } from '../../../../src/engines/restate/format/schemaRegister.ts';
 import { readChains } from '../../../../src/lab/sandbox/restate/settle.ts';
@@ -68,6 +71,16 @@ async function rebuild({ cli }: Site, code: number, ...command: string[]) {
   return validated('rebuild-metastore', (await cli.must(code, ...command, '--json')).stdout);
 }
 
+/** Copies the directory of the running node, and runs the last command of the output. */
+async function followAdvice(site: Site, output: string, dataDir: string) {
+  const [, copy, command] = /Next: .* to \.\/(\S+) .* `vlog-dr (.+)`/.exec(output.replaceAll(/\s+/g, ' '));
+  const filter = async (path: string) => !(await stat(path)).isSocket();
+  await cp(resolve(site.cli.dir, dataDir), site.cli.file(copy), { recursive: true, filter });
+  const result = await site.cli.run([...shellWords(command), '--yes', '--json'], { cwd: site.cli.dir });
+  expect(result.code, result.stdout + result.stderr).toBe(0);
+  return validated('rebuild-metastore', result.stdout);
+}
+
 const both = (outcome: string, detail: RegExp) =>
   [SCHEMA, RULES].map((key) => ({ key, outcome, detail: expect.stringMatching(detail) }));
 
@@ -82,6 +95,26 @@ describeWith('s3', 'the deployments and rules of the partitions', () => {
       stuckInvocations: [],
     });
     expectContinued(await readChains(site.cluster), truth);
+    await library.expectReturn('waiting', 'first');
+  });
+
+  test('stay in the partitions if no source has them, and are saved by the printed command', async () => {
+    const { site, library } = await upWithLoan();
+    await site.cli.must(0, 'backup', '--no-data');
+    await library.release('second');
+    await library.limit('desk', 2);
+    await trimLogs(site);
+    await loseMetadata(site);
+    const { dataDir } = parse(await site.cli.text('vlog-dr.yaml')).nodes[0];
+    await hideDirectory(site);
+    await site.configure({ partitionSnapshots: undefined });
+    const { stdout } = await site.cli.must(3, ...REMEDY);
+    expect(stdout).toContain('NOT RECOVERED YET: the deployments');
+    expect(await listServiceFindings(site)).toEqual(['SERVICES_MISSING']);
+    expect(await followAdvice(site, stdout, dataDir)).toMatchObject({
+      services: both('recovered', /node-copy/),
+    });
+    expect(await library.call('catalogue/release')).toBe('second');
     await library.expectReturn('waiting', 'first');
   });
 
@@ -101,13 +134,16 @@ describeWith('s3', 'the deployments and rules of the partitions', () => {
     await library.expectReturn('waiting', 'first');
   });
 
-  test('are reported as lost if no source has them, and a waiting invocation survives the advice', async () => {
+  test('are lost only with a consent if no source has them, and a waiting invocation survives the advice', async () => {
     const { site, library, loan } = await upWithLoan();
     await trimLogs(site);
     await restartRegisters(site);
     await hideDirectory(site);
     await site.configure({ partitionSnapshots: undefined });
-    expect(await rebuild(site, 3, ...REMEDY)).toMatchObject({
+    const refused = await site.cli.must(4, ...REMEDY, '--accept-loss', 'all');
+    expect(refused.stderr).toContain('--from-data-dir node-copy --apply');
+    expect(refused.stderr).toContain('--accept-loss deployments --accept-loss rules');
+    expect(await rebuild(site, 3, ...REMEDY, '--accept-loss', 'deployments', 'rules')).toMatchObject({
       services: both('lost', /no log/),
       stuckInvocations: [{ command: `restate invocations resume ${loan} --deployment latest` }],
     });

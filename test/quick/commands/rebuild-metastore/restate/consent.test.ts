@@ -24,6 +24,11 @@ test('`all` accepts a risk for every log, but not unproven cluster metadata', ()
   expect(given('--accept-unproven cluster', 'cluster')).toBe(true);
 });
 
+test('the deployments and the rules are given up only by name', () => {
+  const words = ['all', 'rules', 'deployments'];
+  expect(words.map((word) => given('--accept-loss deployments', word))).toEqual([false, false, true]);
+});
+
 test('the consent for an unreachable node names it by name or id, and does not cover a log', () => {
   expect(['N2', 'n2', 'all', 'N3', '2'].map((word) => given('--accept-unproven N2', word))).toEqual([
     ...[true, true, true, false, false],

@@ -21,6 +21,7 @@ import { recordedSchema } from '../../../../support/restate/recordedSchemas.ts';
 const NOW_SECONDS = 1_800_000_000;
 const clock = { now: () => NOW_SECONDS * 1_000, sleep: async () => {} };
 const LOGGED_AT = 50;
+const DISCARD = ['--accept-loss deployments'];
 
 /** Releases of one service, each with the time of its registration. */
 function schema(version: number, releases: Record<string, number> = {}) {
@@ -68,7 +69,7 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
   const findIgnored = (registers = store) =>
     findIgnoredRegisters(cluster, { store: { state: 'serves', registers }, evidence: { replicas } });
   /** Runs the steps. `aroundWrite` receives the second one. */
-  const recover = async (aroundWrite = (write) => write()) => {
+  const recover = async (aroundWrite = (write) => write(), given: string[] = []) => {
     const files: RegisterSet[] = [];
     const { steps, result } = servicesSteps(
       (input) => input,
@@ -77,7 +78,7 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
     await runSteps(steps, {
       cluster,
       clock,
-      plan: { nodes: [], unknowns: [], ignoredRegisters: await findIgnored() },
+      plan: { nodes: [], unknowns: [], given, ignoredRegisters: await findIgnored() },
       extra: { dataDirs: [] },
       processControl: { locations: [] },
       keep: { save: async (_, set) => String(files.push(set) - 1), load: async (name) => files[name] },
@@ -115,8 +116,25 @@ describe('a rebuild', () => {
 
   test('does not bring back a version that the partitions have replaced', async () => {
     const { recover } = setUp(undefined, [schema(4, { a: 10 })]);
-    expect(await recover()).toMatchObject({ outcome: 'lost', revisions: '', version: NOW_SECONDS });
+    expect(await recover(undefined, DISCARD)).toMatchObject({
+      outcome: 'lost',
+      revisions: '',
+      version: NOW_SECONDS,
+    });
   });
+
+  test.each([[[]], [['--accept-loss rules', '--accept-loss 0']]])(
+    'leaves the partitions their only copy of the deployments if the consents are %j',
+    async (given) => {
+      const { recover, findIgnored } = setUp(schema(4, { a: 10 }), []);
+      expect(await recover(undefined, given)).toMatchObject({
+        outcome: 'unchecked',
+        isOnlyCopy: true,
+        version: 4,
+      });
+      expect(await findIgnored()).toMatchObject([{ key: SCHEMA }]);
+    },
+  );
 
   test('writes nothing while the logs cannot be read', async () => {
     const { cluster, recover } = setUp(undefined);
@@ -126,7 +144,7 @@ describe('a rebuild', () => {
   });
 
   test('still reports a loss if it is resumed after its write', async () => {
-    expect(await setUp(undefined, []).recover((write) => write().then(write))).toMatchObject({
+    expect(await setUp(undefined, []).recover((write) => write().then(write), DISCARD)).toMatchObject({
       outcome: 'lost',
     });
   });

@@ -1,0 +1,47 @@
+import { nextCommand } from '../../../core/commandLine.ts';
+import { type ConsentFlag, hasConsent, type Risk } from '../../../core/consent.ts';
+import {
+  type RecoveredRegister,
+  SERVICE_KEYS,
+  SERVICE_NOUNS,
+  type ServiceKey,
+} from '../../../core/restate/application/recoveredServices.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
+import { adviceText, listed, listOf } from '../../../core/text.ts';
+
+/** The consent and the advice for deployments and rules whose only copy is inside the partitions. */
+
+const COPY = 'node-copy';
+
+export function discardRisk(key: ServiceKey): Risk {
+  return { kind: 'accept-loss', subject: SERVICE_NOUNS[key] };
+}
+
+/** Returns the registers whose copy in the partitions these consents give up. */
+export function listDiscarded(flags: readonly ConsentFlag[]): ServiceKey[] {
+  return SERVICE_KEYS.filter((key) => hasConsent(flags, 'accept-loss', SERVICE_NOUNS[key]));
+}
+
+export function nameRegisters(keys: readonly ServiceKey[]): string {
+  return listed(keys.map((key) => `the ${SERVICE_NOUNS[key]}`));
+}
+
+export function describeOnlyCopy({ key, detail }: RecoveredRegister): string {
+  return listOf(
+    `The partitions have the only copy of the ${SERVICE_NOUNS[key]}, and ${detail}.`,
+    `With \`--accept-loss ${SERVICE_NOUNS[key]}\`, they discard it permanently.`,
+    key === SCHEMA
+      ? 'That includes the Kafka subscriptions, and new calls then go to the deployments of the backup or the ' +
+          'metadata store, which may be outdated.'
+      : 'You must then set the missing rules again.',
+  ).join(' ');
+}
+
+/** The sentence begins in lower case. */
+export function adviseSaving(keys: readonly ServiceKey[]): string {
+  const command = nextCommand('rebuild-metastore', '--from-data-dir', COPY, '--apply');
+  return (
+    `to save ${nameRegisters(keys)}, copy the data directory of a worker node to ./${COPY} on this machine, ` +
+    `and run ${adviceText(command)}`
+  );
+}
