@@ -166,7 +166,8 @@ steps:
     consents:
       accept-loss: >-
         The partitions permanently discard the only copy of the deployments, Kafka subscriptions or rules, and you must
-        enter them again. To lose nothing, supply a copy of a node's directory instead.
+        enter them again. Calls go to the deployments of the backup, which may be outdated. To lose nothing, supply a copy
+        of a node's directory instead.
     verify: { not: { finding: SERVICES_MISSING } }
     ifItFails: The partitions keep their copy. Supply a source for it, and resume the playbook.
     undo: This cannot be undone. A copy that the partitions have discarded does not return.

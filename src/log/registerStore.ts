@@ -41,6 +41,9 @@ export interface RegisterStore {
    */
   compareAndSet(key: string, expected: number | undefined, value: RegisterValue): Promise<PutOutcome>;
 
+  /** Deletes a register, whatever its version. It succeeds if the register does not exist. */
+  remove(key: string): Promise<void>;
+
   /**
    * Fills an empty store with a whole set of registers. It uses one transaction if the engine supports that,
    * and otherwise writes in an order that prevents nodes from acting on a partial set.

@@ -9,6 +9,8 @@ export const NODES = 'nodes_config';
 export const CHAINS = 'bifrost_config';
 export const PARTITIONS = 'partition_table';
 export const SCHEMA = 'schema_registry';
+/** The deployments of a backup, until a rebuild has compared them with those of the partitions. */
+export const WITHHELD_SCHEMA = 'vlog_dr_withheld_schema_registry';
 export const RULES = 'rule_book';
 export const EPOCH_PREFIX = 'pp_epoch_';
 

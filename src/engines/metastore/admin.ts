@@ -181,6 +181,8 @@ export interface NewCluster {
   readonly cofounders: readonly MemberConfig[];
   /** A survivor of which this run has saved a copy. If absent, the cluster starts empty. */
   readonly from?: SurvivorSource;
+  /** The keys of an etcd survivor that the recovery deletes on purpose. */
+  readonly removedKeys?: readonly string[];
   readonly expected?: Expectations;
 }
 

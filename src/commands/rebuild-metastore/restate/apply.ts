@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import { refusal } from '../../../core/errors.ts';
 import { joiningNodes, liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
-import { CHAINS, NODES } from '../../../core/restate/values.ts';
+import { withholdsDeployments } from '../../../core/restate/rebuild/withheldDeployments.ts';
+import { CHAINS, NODES, SCHEMA } from '../../../core/restate/values.ts';
 import { listOf, names } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import {
@@ -18,6 +19,7 @@ import { disableLostNodes } from '../../../engines/restate/observe/corrections.t
 import { awaitState } from '../../../engines/restate/observe/replicaProgress.ts';
 import { assertAllReachable, awaitJoined, fillStore } from '../../../engines/restate/registers/fill.ts';
 import { holdLogs } from '../../../engines/restate/registers/patch.ts';
+import { listEtcdKeys } from '../../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../../log/registerStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure, runSteps } from '../../../plans/steps.ts';
@@ -279,12 +281,14 @@ function etcdSteps(
     run: async ({ into, plan, keep, keptAs, clock }) => {
       const values = await keep.load(keptAs);
       await fillStore(into, { plan, values: checksEnds(saved) ? withPlaceholders(values) : values, clock });
+      if (dropsDeployments(plan)) await into.remove(SCHEMA);
     },
   };
   const etcd = newEtcdSteps(made, {
     steps: [fill],
     schema: z.void().optional(),
     run: (input: NewEtcdApply, into: RegisterStore) => runSteps([fill], { ...input, into }),
+    listRemovedKeys: ({ plan }: NewEtcdApply) => (dropsDeployments(plan) ? listEtcdKeys(SCHEMA) : []),
   });
   const verify = async (input: NewEtcdApply): Promise<void> => {
     await membersThatServe(input.admin, etcd.result(input));
@@ -314,6 +318,12 @@ function etcdSteps(
     },
     ...calculatedEndsSteps(plan, saved),
   ];
+}
+
+/** A new etcd starts with the survivor's own deployments, which must go if the plan withholds them. */
+function dropsDeployments(plan: RegistersPlan): boolean {
+  const hasOwn = plan.registers.some(({ key }) => key === SCHEMA);
+  return plan.newEtcd?.start === 'survivor' && withholdsDeployments(plan) && !hasOwn;
 }
 
 /** Copies the survivors, and checks that they still hold the registers on which the plan was based. */

@@ -16,6 +16,7 @@ import {
   nodeIdAt,
   sameAddress,
 } from '../../../core/restate/rebuild/setEvidence.ts';
+import { withholdDeployments } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, toServerId } from '../../../core/restate/values.ts';
 import { listOf, momentText } from '../../../core/text.ts';
@@ -72,7 +73,10 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     logs: rebuilt.shortLogs,
     ...omitUndefined({ dataUntil: backedUp?.dataUntil }),
   };
-  const written = input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers;
+  const written = withholdDeployments(
+    input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers,
+    evidence.sets,
+  );
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
   const verdict = verdictOfSet(rebuilt);

@@ -42,11 +42,10 @@ export async function observeForRebuild(
   if (split !== undefined)
     throw refusal('E_CONTRADICTION', { message: split.message, hint: 'Then run `vlog-dr assess`.' });
   const ignoredRegisters = await findIgnoredRegisters(deps.cluster, observed);
-  const { replicas = [] } = observed.evidence;
   const observation = {
     ...observed,
     ignoredRegisters,
-    onlyCopies: await findOnlyCopies(deps, ignoredRegisters, { replicas, dataDirs: extra.dataDirs }),
+    onlyCopies: await findOnlyCopies(deps, ignoredRegisters, observed.evidence, extra.dataDirs),
     lostMajority: extra.stated.lost && (await observeLostMajority(deps, observed.evidence)),
   };
   if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };

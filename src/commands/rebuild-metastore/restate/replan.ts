@@ -3,6 +3,7 @@ import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts
 import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/ids.ts';
 import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
+import { nameInForce } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
@@ -152,7 +153,7 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
     reviewed.nodes.filter((node) => isStopped(node) && !hasReturned(node)).map(({ name }) => name),
   );
   const written = new Set(
-    reviewed.registers.filter(({ action }) => action === 'write').map(({ key }) => key),
+    reviewed.registers.filter(({ action }) => action === 'write').map(({ key }) => nameInForce(key)),
   );
   return [
     ...now.nodes
@@ -168,7 +169,10 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
     ...now.registers
       // Ignore epoch registers. Every election writes one, and the later of two epochs wins, regardless of
       // who wrote it.
-      .filter(({ key, action }) => action === 'write' && !written.has(key) && !key.startsWith(EPOCH_PREFIX))
+      .filter(
+        ({ key, action }) =>
+          action === 'write' && !written.has(nameInForce(key)) && !key.startsWith(EPOCH_PREFIX),
+      )
       .map(({ key }) => `${key} would be written, too`),
   ];
 }

@@ -6,10 +6,11 @@ import {
   recoveredRegisterSchema,
 } from '../../../core/restate/application/recoveredServices.ts';
 import { liveNodes, type RestateLogResult } from '../../../core/restate/rebuild/rebuildPlan.ts';
-import { SCHEMA } from '../../../core/restate/values.ts';
+import { withholdsDeployments } from '../../../core/restate/rebuild/withheldDeployments.ts';
+import { SCHEMA, WITHHELD_SCHEMA } from '../../../core/restate/values.ts';
 import { awaitNodesJoined } from '../../../engines/restate/nodes/nodeControl.ts';
 import { planServices } from '../../../engines/restate/observe/recoverServices.ts';
-import { RETRYING } from '../../../engines/restate/registers/patch.ts';
+import { mayPassWhileFilling, RETRYING } from '../../../engines/restate/registers/patch.ts';
 import { type Steps, stepResult } from '../../../runs/step.ts';
 import { retry } from '../../../system/retry.ts';
 import { listDiscarded } from './onlyCopies.ts';
@@ -82,7 +83,10 @@ async function findServices(input: SavedInput, tails: readonly RestateLogResult[
     planned.flatMap(({ result, value }) => (value ? [[result.key, value] as const] : [])),
   );
   return {
-    changes: planned.map(({ result, before }) => ({ result, before })),
+    changes: planned.map(({ result, before, value }) => {
+      const isWithheld = result.key === SCHEMA && value === undefined && withholdsDeployments(plan);
+      return { result: { ...result, ...(isWithheld && { isWithheld }) }, before };
+    }),
     ...(values.size > 0 && { keptAs: await keep.save(journal.runId, values) }),
   };
 }
@@ -102,7 +106,11 @@ async function writeServices(input: SavedInput, { changes, keptAs }: FoundServic
     // Only an earlier attempt of this step can have raised the register that far.
     if (put.outcome === 'conflict' && (put.current?.version ?? 0) < value.version)
       throw new PortError('conflict', { subject: `restate ${key}`, message: 'it keeps changing' });
-    if (key === SCHEMA && outcome !== 'current')
+    if (key !== SCHEMA) continue;
+    const wasWithheld = withholdsDeployments(plan);
+    if (wasWithheld)
+      await retry(clock, RETRYING, () => cluster.registers.remove(WITHHELD_SCHEMA), mayPassWhileFilling);
+    if (wasWithheld || outcome !== 'current')
       await awaitNodesJoined(input, liveNodes(plan), (versions) => (versions.get(key) ?? 0) >= value.version);
   }
 }

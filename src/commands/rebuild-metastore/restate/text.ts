@@ -12,6 +12,7 @@ import {
 } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { HOW_TO_SEE_SERVICES } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { RISK_OF_WRONG_END } from '../../../core/restate/rebuild/undecidedEnds.ts';
+import { nameInForce } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { anyOfText, intervals, listOf, logsText, names, plural } from '../../../core/text.ts';
@@ -195,12 +196,12 @@ function segmentText(segment: RestateLogPlan['segments'][number]): string {
 
 export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome, 'plan'>): string {
   const written = new Set([
-    ...plan.registers.flatMap(({ key, action }) => (action === 'write' ? key : [])),
+    ...plan.registers.flatMap(({ key, action }) => (action === 'write' ? nameInForce(key) : [])),
     ...(applied.services ?? []).flatMap(({ key, outcome }) =>
       ['current', 'unchecked'].includes(outcome) ? [] : key,
     ),
   ]);
-  const correct = plan.registers.filter(({ key }) => !written.has(key));
+  const correct = plan.registers.filter(({ key }) => !written.has(nameInForce(key)));
   return [
     `${plan.cluster.name} has its registers again: ${written.size} written, ${correct.length} already correct.`,
     ...describeVerdict(plan),

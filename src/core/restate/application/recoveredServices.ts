@@ -21,10 +21,16 @@ export const ignoredRegisterSchema = z.strictObject({
   key: z.enum(SERVICE_KEYS),
   stored: z.number().int().min(0),
   applied: z.number().int().min(1),
+  /** Present if a rebuild still withholds the deployments of a backup. `applied` is at least their version. */
+  isWithheld: z.literal(true).exactOptional(),
 });
 export type IgnoredRegister = Frozen<z.infer<typeof ignoredRegisterSchema>>;
 
-export function describeIgnored({ key, stored, applied }: IgnoredRegister): string {
+const WITHHELD =
+  'The deployments of the backup receive no calls until a rebuild has compared them with those of the partitions.';
+
+export function describeIgnored({ key, stored, applied, isWithheld }: IgnoredRegister): string {
+  if (isWithheld) return WITHHELD;
   const noun = SERVICE_NOUNS[key];
   if (stored === applied)
     return (
@@ -52,6 +58,8 @@ export const recoveredRegisterSchema = z.object({
   detail: z.string().exactOptional(),
   /** Present if the register was left unchanged because no source has the partitions' version. */
   isOnlyCopy: z.literal(true).exactOptional(),
+  /** Present if the deployments of a backup still receive no calls. */
+  isWithheld: z.literal(true).exactOptional(),
   /** The deployments, subscriptions and Kafka clusters of the partitions' version that a merge left out. */
   leftOut: z.array(z.string()).exactOptional(),
   withoutJsonSchemas: z.array(z.string()).exactOptional(),
@@ -65,7 +73,7 @@ export function isIncomplete({ outcome }: RecoveredRegister): boolean {
 const MERGED = {
   [SCHEMA]:
     'The registered deployments stay in force, and the partitions accept changes again. ' +
-    'Earlier deployments were added only if invocations are pinned to them.',
+    'The earlier deployments to which invocations are pinned were added.',
   [RULES]: 'The rules of the metadata store were added to those of the partitions.',
 } as const;
 
@@ -90,6 +98,7 @@ export function describeRecovered(register: RecoveredRegister): string[] {
       !isOnlyCopy &&
       `NOT CHECKED: whether the partitions have later ${noun} (${detail}). ` +
         `Run \`vlog-dr assess\` before you change the ${noun}.`,
+    register.isWithheld && WITHHELD,
     ...describeMissingJsonSchemas(withoutJsonSchemas),
   );
 }

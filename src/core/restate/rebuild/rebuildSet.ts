@@ -217,7 +217,8 @@ function listUnknowns(
       what: `services and deployments that were registered after ${schema.set.name}`,
       consequence:
         'The recovery reads them from the logs once the nodes have joined. If the logs were trimmed, it ' +
-        'needs one of the following sources, and leaves them in the partitions until you supply it.',
+        'needs one of the following sources, and leaves them in the partitions until you supply it. ' +
+        'Until then, the deployments of the backup receive no calls.',
       supply: `a newer backup, ${PARTITION_FILES}`,
       guessed: false,
       mayBeMissing: true,

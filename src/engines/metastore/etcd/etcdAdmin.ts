@@ -177,12 +177,12 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     use: (registers: Registers) => Promise<T>,
   ): Promise<Isolated<T> & { readonly keys: number }> {
     await this.#work.sweepOnce();
-    const { runId, from, first, token } = cluster;
+    const { runId, from, first, token, removedKeys = [] } = cluster;
     const snapshot = from && (await this.#findSnapshot(runId, from));
     const summary = snapshot === undefined ? undefined : await summarizeDatabase(snapshot);
     const context = await this.#chooseEtcd(summary?.version, await this.#listVersions());
     const { dir } = this.#work.run(runId);
-    const request = { dir, snapshot, name: first.name, peerUrl: first.peerUrl, token };
+    const request = { dir, snapshot, name: first.name, peerUrl: first.peerUrl, token, removedKeys };
     const created = await createCluster(context, request, (clientUrl) => {
       const registers = this.#engine.openRegisters([clientUrl]);
       return use(registers).finally(() => registers.close());

@@ -32,6 +32,7 @@ interface Filling<Context, Registers, T> {
   readonly steps: Steps<never>;
   readonly schema: z.ZodType<T>;
   run(context: Context, into: Registers): Promise<T>;
+  listRemovedKeys?(context: Context): readonly string[];
 }
 
 export interface NewEtcdResult<T> {
@@ -93,7 +94,10 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
             describe: `${start === 'survivor' ? 'Restore the copy into a new directory' : `Start an empty ${product}`} as a new one-member cluster on private loopback ports, and run these steps against it:`,
             inner: filling.steps,
             run: (context) =>
-              context.admin.isolated(toNewCluster(context), (into) => filling.run(context, into)),
+              context.admin.isolated(
+                { ...toNewCluster(context), removedKeys: filling.listRemovedKeys?.(context) ?? [] },
+                (into) => filling.run(context, into),
+              ),
           }),
       start !== 'running' &&
         opened.from({

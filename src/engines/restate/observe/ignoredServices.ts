@@ -5,7 +5,7 @@ import {
   SERVICE_KEYS,
 } from '../../../core/restate/application/recoveredServices.ts';
 import { FIRST_GUESS } from '../../../core/restate/sets.ts';
-import { PARTITIONS, SCHEMA } from '../../../core/restate/values.ts';
+import { PARTITIONS, SCHEMA, WITHHELD_SCHEMA } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { listPinnedToLostDeployments } from './invocations.ts';
 import type { RestateObservation } from './observe.ts';
@@ -21,7 +21,10 @@ export async function findIgnoredRegisters(
   for (const key of SERVICE_KEYS) {
     const applied = findAppliedVersion(replicas, key);
     const seen = store.registers.get(key)?.version ?? 0;
-    if (seen < applied) {
+    const withheld = key === SCHEMA ? store.registers.get(WITHHELD_SCHEMA) : undefined;
+    if (withheld !== undefined) {
+      ignored.push({ key, stored: seen, applied: Math.max(applied, withheld.version), isWithheld: true });
+    } else if (seen < applied) {
       // The register may have changed between the read of the store and the query of the partitions.
       const versions = await ignorePortError(() => cluster.registers.versions());
       const stored = versions?.get(key) ?? seen;

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { attempt, causeOf, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import {
@@ -8,17 +9,19 @@ import {
   type ServiceKey,
 } from '../../../core/restate/application/recoveredServices.ts';
 import { listAnswered, type ReplicaStatus } from '../../../core/restate/evidence.ts';
-import { guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
-import { RULES, SCHEMA } from '../../../core/restate/values.ts';
+import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
+import { findWithheld } from '../../../core/restate/rebuild/withheldDeployments.ts';
+import { FIRST_GUESS, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
+import { RULES, SCHEMA, WITHHELD_SCHEMA } from '../../../core/restate/values.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import type { Fields } from '../format/flexbuffers.ts';
 import { listWithoutJsonSchemas } from '../format/jsonSchemas.ts';
 import { findNewestEntry, listEntryNames, mergeRuleBooks, mergeSchemas } from '../format/mergeServices.ts';
-import { emptySchema, SERVICE_CODECS } from '../format/schemaRegister.ts';
+import { decodeSchema, emptySchema, SERVICE_CODECS } from '../format/schemaRegister.ts';
 import { RETRYING } from '../registers/patch.ts';
-import { AppliedSearch, type SearchScope } from './appliedServices.ts';
+import { type AppliedCopy, AppliedSearch, type SearchScope } from './appliedServices.ts';
 import { completeJsonSchemas } from './backedUpSchemas.ts';
 import { mayHaveCaughtUp } from './ignoredServices.ts';
 import { listPinnedToLostDeployments } from './invocations.ts';
@@ -36,6 +39,8 @@ export interface ServicesRequest {
   readonly mayHaveRestarted: boolean;
   /** The registers whose copy in the partitions the operator gives up if no source has it. */
   readonly mayDiscard: readonly ServiceKey[];
+  /** Takes the place of the store's withheld deployments, for a plan that has not written its own yet. */
+  readonly withheld?: RegisterValue | undefined;
 }
 
 export interface ServiceChange {
@@ -86,10 +91,8 @@ export async function planServices(
 export async function findOnlyCopies(
   context: RestateContext,
   ignored: readonly IgnoredRegister[],
-  {
-    replicas,
-    dataDirs,
-  }: { readonly replicas: readonly ReplicaStatus[]; readonly dataDirs: readonly string[] },
+  { replicas = [], sets }: SetEvidence,
+  dataDirs: readonly string[],
 ): Promise<RecoveredRegister[]> {
   if (ignored.length === 0) return [];
   const changes = await planServices(context, {
@@ -98,6 +101,7 @@ export async function findOnlyCopies(
     isFromBackup: false,
     mayHaveRestarted: ignored.some(({ key }) => key === SCHEMA),
     mayDiscard: [],
+    withheld: findWithheld(sets)?.value,
   });
   return changes.flatMap(({ result }) => (result.isOnlyCopy ? result : []));
 }
@@ -114,11 +118,17 @@ async function planRegister(
 ): Promise<ServiceChange> {
   const { cluster, clock, backups } = context;
   const { decode, encode } = SERVICE_CODECS[key];
-  const register = input.set.registers.get(key);
-  const before = register?.version ?? 0;
+  const inStore = input.set.registers.get(key);
+  const before = inStore?.version ?? 0;
+  const withheld = key === SCHEMA ? (input.withheld ?? input.set.registers.get(WITHHELD_SCHEMA)) : undefined;
+  const { register, rival } = weighWithheld(inStore, withheld);
+  const known = register?.version ?? 0;
   const empty = key === SCHEMA ? emptySchema(0) : {};
   const stored = register === undefined ? empty : decode(register.bytes);
-  const version = versionAbove(Math.max(before, applied), guessedVersion(Math.floor(clock.now() / 1_000)));
+  const version = versionAbove(
+    Math.max(known, applied, rival?.version ?? 0),
+    guessedVersion(Math.floor(clock.now() / 1_000)),
+  );
   const change = (contents: Fields, result: Omit<RecoveredRegister, 'key'>): ServiceChange => {
     const value = { version, bytes: encode({ ...contents, version: BigInt(version) }) };
     const withoutJsonSchemas = key === SCHEMA ? listWithoutJsonSchemas(value) : [];
@@ -129,15 +139,18 @@ async function planRegister(
     };
   };
 
-  const mayDiffer = key === SCHEMA && input.mayHaveRestarted && mayHaveCaughtUp(before, applied);
-  if (before >= applied && !mayDiffer)
-    return key === SCHEMA && input.isFromBackup && stored !== undefined
-      ? change(stored, { outcome: 'current' })
-      : { before, result: { key, outcome: 'current' } };
+  const mayHaveRestarted = withheld === undefined ? input.mayHaveRestarted : rival !== undefined;
+  const mayDiffer = key === SCHEMA && mayHaveRestarted && mayHaveCaughtUp(known, applied);
+  if (known >= applied && !mayDiffer && rival === undefined) {
+    const isFromBackup = withheld !== undefined || (key === SCHEMA && input.isFromBackup);
+    if (isFromBackup && stored !== undefined) return change(stored, { outcome: 'current' });
+    // Withheld deployments in an unknown encoding cannot be raised, so they keep their version.
+    return { before, ...(withheld && register && { value: register }), result: { key, outcome: 'current' } };
+  }
   if (stored === undefined) return unchecked(key, 'the register is in an unknown encoding');
 
   const search = new AppliedSearch(context, input, key, applied);
-  const copy = (await search.inFiles()) ?? (await search.inLogs());
+  const copy = await findCopy(search, { applied, stored, rival });
   if (copy === undefined) {
     // A higher version makes the partitions discard theirs, so none is written while a source is unreadable.
     if (search.failures.size > 0) return unchecked(key, [...search.failures].join('; '));
@@ -150,7 +163,7 @@ async function planRegister(
   }
   const owner = { backups, fingerprint: input.set.nodes?.fingerprint ?? 0n };
   const found = decode(
-    (key === SCHEMA ? await completeJsonSchemas(owner, copy.value, register) : copy.value).bytes,
+    (key === SCHEMA ? await completeJsonSchemas(owner, copy.value, withheld ?? register) : copy.value).bytes,
   );
   if (found === undefined) return unchecked(key, `the register in ${copy.from} is in an unknown encoding`);
 
@@ -164,8 +177,48 @@ async function planRegister(
   if (key === RULES)
     return change(mergeRuleBooks(stored, found, version), { outcome: 'merged', detail: copy.from });
   const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(cluster));
-  const merged = mergeSchemas(stored, found, new Set(pinned.map(({ deployment }) => deployment)));
+  // The operator could not see the withheld deployments, and so has not retired any of them.
+  const retained = rival ? listEntryNames(found) : pinned.map(({ deployment }) => deployment);
+  const merged = mergeSchemas(stored, found, new Set(retained));
   const included = new Set(listEntryNames(merged));
   const leftOut = listEntryNames(found).filter((name) => !included.has(name));
   return change(merged, { outcome: 'merged', detail: copy.from, leftOut });
+}
+
+/**
+ * Withheld deployments normally take the place of the store's `register`. They are its `rival` instead if something
+ * was registered while they were withheld, and they are obsolete once a recovery has raised the register above them.
+ */
+function weighWithheld(
+  inStore: RegisterValue | undefined,
+  withheld: RegisterValue | undefined,
+): { readonly register: RegisterValue | undefined; readonly rival?: RegisterValue } {
+  if (inStore === undefined || withheld === undefined) return { register: inStore ?? withheld };
+  if (inStore.version > withheld.version && inStore.version >= FIRST_GUESS) return { register: inStore };
+  const changedAt = ({ bytes }: RegisterValue): number => findNewestEntry(decodeSchema(bytes) ?? {});
+  const isEarlier = inStore.version <= withheld.version && changedAt(inStore) <= changedAt(withheld);
+  return isEarlier ? { register: withheld } : { register: inStore, rival: withheld };
+}
+
+interface Versions {
+  readonly applied: number;
+  readonly stored: Fields;
+  readonly rival: RegisterValue | undefined;
+}
+
+/** Finds the value with which the store's register must be compared. */
+async function findCopy(
+  search: AppliedSearch,
+  { applied, stored, rival }: Versions,
+): Promise<AppliedCopy | undefined> {
+  const backedUp = rival && { value: rival, from: 'the backup' };
+  if (rival !== undefined && rival.version >= applied) return backedUp;
+  const copy = (await search.inFiles()) ?? (await search.inLogs());
+  if (copy === undefined || backedUp === undefined) return copy;
+  // A new registration may have overtaken the partitions' version, and then only the backup has the earlier entries.
+  const isOvertaken = isDeepStrictEqual(
+    listEntryNames(decodeSchema(copy.value.bytes) ?? {}),
+    listEntryNames(stored),
+  );
+  return isOvertaken ? backedUp : copy;
 }

@@ -8,6 +8,7 @@ import {
   PARTITIONS,
   RULES,
   SCHEMA,
+  WITHHELD_SCHEMA,
 } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
 import { type PutOutcome, type RegisterStore, readUntilStable } from '../../../log/registerStore.ts';
@@ -24,7 +25,7 @@ const PROXY = 'metadata_proxy_svc.MetadataProxySvc';
 export const SERVER = 'metadata_server_svc.MetadataServerSvc';
 
 /** The registers whose names do not depend on the partition table. */
-const FIXED = [NODES, CHAINS, PARTITIONS, SCHEMA, RULES] as const;
+const FIXED = [NODES, CHAINS, PARTITIONS, SCHEMA, RULES, WITHHELD_SCHEMA] as const;
 
 /**
  * Reads and writes registers through the nodes, whichever store they use. A node that has joined forwards
@@ -94,6 +95,10 @@ export class NodeRegisters implements RegisterStore {
     return isPortError(reply)
       ? { outcome: 'conflict', current: await this.get(key) }
       : { outcome: 'installed' };
+  }
+
+  async remove(key: string): Promise<void> {
+    await this.#through('Delete', { key, precondition: { kind: 'NONE' } }, true);
   }
 
   /**

@@ -65,7 +65,7 @@ export class EtcdRegisterStore implements RegisterStore {
 
   get(key: string): Promise<RegisterValue | undefined> {
     return translated(`get ${key}`, async () => {
-      const [value, version] = await this.#values([key, `${key}${VERSION_SUFFIX}`]);
+      const [value, version] = await this.#values(listEtcdKeys(key));
       if (value === undefined && version === undefined) return undefined;
       const number = versionIn(version);
       if (value === undefined || number === undefined)
@@ -100,6 +100,13 @@ export class EtcdRegisterStore implements RegisterStore {
       buildPuts(key, value),
     );
     return written ? { outcome: 'installed' } : { outcome: 'conflict', current: await this.get(key) };
+  }
+
+  async remove(key: string): Promise<void> {
+    const deletions = listEtcdKeys(key).map(
+      (name): Operation => ({ request_delete_range: { key: encodeText(name) } }),
+    );
+    await this.#change(`remove ${key}`, [], deletions);
   }
 
   async fill(set: RegisterSet): Promise<void> {
@@ -199,6 +206,10 @@ export class EtcdRegisterStore implements RegisterStore {
     }
     return [...keys].filter((key) => keys.has(`${key}${VERSION_SUFFIX}`));
   }
+}
+
+export function listEtcdKeys(register: string): string[] {
+  return [register, `${register}${VERSION_SUFFIX}`];
 }
 
 function buildGuard(key: string, expected: number | undefined): Compare {

@@ -328,6 +328,7 @@ const put = z.strictObject({ key: base64, value: base64 });
 const operation = z.union([
   z.strictObject({ request_range: rangeRequest }),
   z.strictObject({ request_put: put }),
+  z.strictObject({ request_delete_range: z.strictObject({ key: base64 }) }),
 ]);
 export const txnRequest = z.strictObject({
   compare: z.array(compare),

@@ -77,7 +77,7 @@ async function followAdvice(site: Site, output: string, dataDir: string) {
   const filter = async (path: string) => !(await stat(path)).isSocket();
   await cp(resolve(site.cli.dir, dataDir), site.cli.file(copy), { recursive: true, filter });
   const result = await site.cli.run([...shellWords(command), '--yes', '--json'], { cwd: site.cli.dir });
-  expect(result.code, result.stdout + result.stderr).toBe(0);
+  expect(result.code, result.stdout + result.stderr).toBe(3);
   return validated('rebuild-metastore', result.stdout);
 }
 
@@ -110,6 +110,7 @@ describeWith('s3', 'the deployments and rules of the partitions', () => {
     await site.configure({ partitionSnapshots: undefined });
     const { stdout } = await site.cli.must(3, ...REMEDY);
     expect(stdout).toContain('NOT RECOVERED YET: the deployments');
+    await expect(library.call('catalogue/release')).rejects.toThrow(/answered 404/);
     expect(await listServiceFindings(site)).toEqual(['SERVICES_MISSING']);
     expect(await followAdvice(site, stdout, dataDir)).toMatchObject({
       services: both('recovered', /node-copy/),

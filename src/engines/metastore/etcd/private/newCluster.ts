@@ -32,6 +32,8 @@ interface ClusterRequest extends Omit<NewMember, 'dataDir'> {
   readonly dir: string;
   /** The survivor's snapshot. Without one, the cluster starts empty. */
   readonly snapshot: string | undefined;
+  /** The survivor's keys that may be missing from the result. */
+  readonly removedKeys?: readonly string[];
 }
 
 /**
@@ -40,7 +42,7 @@ interface ClusterRequest extends Omit<NewMember, 'dataDir'> {
  */
 export async function createCluster<T>(
   context: PrivateContext,
-  { dir, snapshot, ...identity }: ClusterRequest,
+  { dir, snapshot, removedKeys = [], ...identity }: ClusterRequest,
   use: (clientUrl: string) => Promise<T>,
 ): Promise<{ value: T; clusterId: string; savedAs: string; keys: number }> {
   const member = { ...identity, dataDir: join(dir, 'isolated') };
@@ -60,7 +62,10 @@ export async function createCluster<T>(
     await saveSnapshot(context, etcd.clientUrl, savedAs);
     return { value, clusterId, savedAs };
   });
-  return { ...created, keys: snapshot === undefined ? 0 : await compare(context, snapshot, savedAs) };
+  return {
+    ...created,
+    keys: snapshot === undefined ? 0 : await compare(context, snapshot, savedAs, removedKeys),
+  };
 }
 
 /**
@@ -97,8 +102,14 @@ async function raiseRevisionOnce(context: PrivateContext, member: NewMember): Pr
 }
 
 /** Returns the number of intact keys. */
-async function compare({ reporter }: PrivateContext, snapshot: string, saved: string): Promise<number> {
-  const { keys, differing, expired } = await compareDatabases(snapshot, saved);
+async function compare(
+  { reporter }: PrivateContext,
+  snapshot: string,
+  saved: string,
+  removedKeys: readonly string[],
+): Promise<number> {
+  const { keys, differing: changed, expired } = await compareDatabases(snapshot, saved);
+  const differing = changed.filter((key) => !removedKeys.includes(key));
   // A later run would otherwise find the faulty file, and prefer it for its newer registers.
   if (differing.length > 0) await rm(saved);
   assertCarriedOver('etcd', differing);

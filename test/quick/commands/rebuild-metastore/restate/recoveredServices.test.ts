@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { servicesSteps } from '../../../../../src/commands/rebuild-metastore/restate/services.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../../../src/core/registerSet.ts';
-import { PARTITIONS, SCHEMA } from '../../../../../src/core/restate/values.ts';
+import { PARTITIONS, SCHEMA, WITHHELD_SCHEMA } from '../../../../../src/core/restate/values.ts';
 import { encodePartitionTable } from '../../../../../src/engines/restate/format/encode.ts';
 import { encodeFlexbuffers } from '../../../../../src/engines/restate/format/flexbuffers.ts';
 import { listWithoutJsonSchemas } from '../../../../../src/engines/restate/format/jsonSchemas.ts';
@@ -59,6 +59,7 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
     registers: {
       readAll: async () => new Map(store),
       versions: async () => new Map([...store].map(([key, { version }]) => [key, version])),
+      remove: async (key: string) => void store.delete(key),
       async compareAndSet(key: string, expected: number | undefined, value: RegisterValue) {
         if (store.get(key)?.version !== expected) return { outcome: 'conflict', current: store.get(key) };
         store.set(key, value);
@@ -78,7 +79,13 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
     await runSteps(steps, {
       cluster,
       clock,
-      plan: { nodes: [], unknowns: [], given, ignoredRegisters: await findIgnored() },
+      plan: {
+        registers: [...store.keys()].map((key) => ({ key })),
+        nodes: [],
+        unknowns: [],
+        given,
+        ignoredRegisters: await findIgnored(),
+      },
       extra: { dataDirs: [] },
       processControl: { locations: [] },
       keep: { save: async (_, set) => String(files.push(set) - 1), load: async (name) => files[name] },
@@ -87,7 +94,7 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
     const revisions = list().map(({ id, services }) => `${id}${services[0].revision}`);
     return { ...result()[0], version: store.get(SCHEMA)?.version, revisions: revisions.join(' ') };
   };
-  return { cluster, store, findIgnored, recover };
+  return { cluster, store, replicas, findIgnored, recover };
 }
 
 describe('a rebuild', () => {
@@ -156,6 +163,57 @@ describe('a rebuild', () => {
       return write();
     });
     expect(result).toMatchObject({ outcome: 'merged', revisions: 'b2 c3', leftOut: ['a'] });
+  });
+});
+
+describe('the withheld deployments of a backup', () => {
+  const OLD = schema(4, { a: 10 });
+  const CURRENT = schema(5, { a: 10, b: 20 });
+
+  function withhold(backedUp: object, stored?: object, logged?: object[]) {
+    const world = setUp(stored, logged);
+    world.store.set(WITHHELD_SCHEMA, toRegister(backedUp));
+    return world;
+  }
+
+  test.each([
+    ['are current, and the logs were trimmed', CURRENT, undefined, [], 'current', 'a1 b2'],
+    ['are current, and the store has earlier ones', CURRENT, OLD, [], 'current', 'a1 b2'],
+    ['are outdated', OLD, undefined, undefined, 'recovered', 'a1 b2'],
+    [
+      'are current, and a release was registered meanwhile',
+      CURRENT,
+      schema(1, { c: 90 }),
+      [],
+      'merged',
+      'a1 b2 c3',
+    ],
+    [
+      'were overtaken by a later release',
+      OLD,
+      schema(5, { c: 90 }),
+      [schema(5, { c: 90 })],
+      'merged',
+      'a1 c2',
+    ],
+    ['were left behind by a killed run', OLD, schema(2_000_000, { b: 20 }), [], 'current', 'b1'],
+  ])('are resolved without a consent if they %s', async (_, backedUp, stored, logged, outcome, revisions) => {
+    const { recover, findIgnored } = withhold(backedUp, stored, logged);
+    expect(await findIgnored()).toMatchObject([{ key: SCHEMA, isWithheld: true }]);
+    expect(await recover()).toMatchObject({ outcome, revisions, version: NOW_SECONDS });
+    expect(await findIgnored()).toEqual([]);
+  });
+
+  test('stay withheld if they are outdated and no source has the later ones, until the operator accepts that', async () => {
+    const { recover } = withhold(OLD, undefined, []);
+    expect(await recover()).toMatchObject({ outcome: 'unchecked', isWithheld: true, version: undefined });
+    expect(await recover(undefined, DISCARD)).toMatchObject({ outcome: 'lost', revisions: 'a1' });
+  });
+
+  test('come into force if the partitions have no copy, as on Restate 1.6', async () => {
+    const { recover, replicas } = withhold(OLD, undefined, []);
+    replicas[0].schemaVersion = undefined;
+    expect(await recover()).toMatchObject({ outcome: 'current', revisions: 'a1' });
   });
 });
 
