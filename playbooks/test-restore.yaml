@@ -10,7 +10,7 @@ now: >-
   The cluster is not changed. The newest backup is restored into a temporary cluster, and compared with the live one.
 doNot:
   - command: testing a restore on the live MetaStore
-    because: an old register hides the log's newest entries. Use the temporary MetaStore instead.
+    because: an old register hides the log's newest entries. Use the temporary cluster instead.
   - command: only checking that backups exist
     because: only a restore shows that a backup is usable.
 steps:

@@ -143,7 +143,8 @@ function pointText({ restorePoint }: Assessment): string[] {
 function testText({ testRestore, findings }: Assessment): string[] {
   if (testRestore === undefined) return [];
   const { ok, ageSeconds, durationMs, restoredAt, hasCheck } = testRestore;
-  const word = findings.some(({ code }) => code.startsWith('TEST_RESTORE_')) ? 'WARN' : 'OK  ';
+  const passed = restoredAt === undefined ? 'INFO' : 'OK  ';
+  const word = findings.some(({ code }) => code.startsWith('TEST_RESTORE_')) ? 'WARN' : passed;
   const scope = ok && restoredAt === undefined ? ' of the chains' : hasCheck ? ' with a check command' : '';
   const outcome = `${ok ? 'passed' : 'failed'} ${ageText(ageSeconds)} ago, in ${durationText(durationMs)}`;
   return folded(`a test restore${scope} ${outcome}`, `Tested      ${word}  `);
@@ -164,7 +165,10 @@ function archiveText({ archive, findings }: Assessment): string[] {
 function totalLossText(assessment: Assessment): string[] {
   const { ifAllLost, logs, archive, restorePoint, cluster } = assessment;
   if (cluster.engine === 'restate' && !isBackupUnknown(assessment) && isOnlyMetadataSaved(assessment))
-    return folded('would cost all state and every call. `vlog-dr backup` saves them', 'Total loss  WARN  ');
+    return folded(
+      'would cost all work since the cluster was created or restored. `vlog-dr backup` saves it',
+      'Total loss  WARN  ',
+    );
   if (ifAllLost === undefined) return [];
   const { restorableAt, lostEntries, unknownLogs, newer } = ifAllLost;
   const entries = `${unknownLogs ? 'at least ' : ''}${plural(Number(lostEntries), 'entry')}`;

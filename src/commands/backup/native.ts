@@ -4,6 +4,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import { type LogId, logId } from '../../core/ids.ts';
+import { formatTime } from '../../core/moment.ts';
 import { describeLogGaps } from '../../core/native/restorePoint.ts';
 import { refuseIfRestoring } from '../../core/native/restoreStatus.ts';
 import { listOf, logsText, momentText, plural, ranges, truncateLines } from '../../core/text.ts';
@@ -108,7 +109,7 @@ const WITHOUT_MOMENT =
   'Run `vlog-dr backup` without --log to record one.';
 
 function momentLine({ at, problem, incomplete }: RecordedMoment): string {
-  if (at !== null) return `This backup restores all logs to ${momentText(at)}.`;
+  if (at !== null) return `This backup restores all logs to ${formatTime(at)}.`;
   const instead = incomplete
     ? ` The other logs can be restored to this moment, with --accept-loss for ${logsText(incomplete)}.`
     : '';

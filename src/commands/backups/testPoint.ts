@@ -3,7 +3,7 @@ import { pointIdSchema, positionSchema } from '../../core/codec/common.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined, sumBy } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
-import { DrError } from '../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
 import { formatTime } from '../../core/moment.ts';
 import { FIRST_GENERATION } from '../../core/native/generation.ts';
@@ -93,7 +93,8 @@ export async function testPoint(
     problems,
     ...(warnings.length > 0 && { warnings }),
   };
-  const next = live.problems.length > 0 ? nextCommand('restore-point create') : undefined;
+  const remedy = restored.ok ? undefined : nextCommand('backup');
+  const next = live.problems.length > 0 ? nextCommand('restore-point create') : remedy;
   app.out.result(tested, () => pointTestedText(tested, restored.ok && live.problems.length === 0), next);
   return { exit: tested.ok ? EXIT.done : EXIT.refused, problems, restoredAt: point.at };
 }
@@ -135,11 +136,15 @@ export async function testRestorePoint(
   const problems = findPointObstacles(observed);
   const sizes = observed.logs.map(({ log: { logId, from, end }, bytes }) => ({ logId, from, end, bytes }));
   if (problems.length === 0 && point.logs.length > 0) {
-    await refillLogs({ cluster: into, resolver, point, sizes }, point.logs, ({ logId }, refill) =>
-      refill(logId),
+    const request = { cluster: into, resolver, point, sizes };
+    const failure = await attempt(() =>
+      refillLogs(request, point.logs, ({ logId }, refill) => refill(logId)),
     );
+    if (isPortError(failure) && !isPortError(failure, 'corrupt', 'notFound')) throw failure;
     // The gaps that the point carries are reported as notes.
-    const found = (await verify(into)).problems.filter(({ weighs }) => weighs !== 'note');
+    const found = isPortError(failure)
+      ? [failure]
+      : (await verify(into)).problems.filter(({ weighs }) => weighs !== 'note');
     problems.push(...found.map(({ message }) => message));
   }
   return {

@@ -1,8 +1,11 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
+import { grouped } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { DrError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
 import { durationText, plural } from '../../core/text.ts';
+import { openBranches, recordChunkDamage } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { useMoment } from '../../engines/restate/moments/select.ts';
 import { storeMeasurement, withWatchMs } from '../../engines/restate/restore/measure.ts';
@@ -45,7 +48,10 @@ export async function testRestate(
     selection: selected.selection,
     selectedAt: steady.now(),
     node: await load(selected.selection),
-  }));
+  })).catch(async (error: unknown) => {
+    await recordDamage(connection, error);
+    throw error;
+  });
   const problems = [...node.problems];
   if (problems.length === 0 && selection.warnings.length === 0) {
     const { fingerprint = BigInt(selection.source.fingerprint) } = connection.config.cluster;
@@ -72,6 +78,16 @@ export async function testRestate(
   };
   app.out.result(result, () => toText(result));
   return { exit: result.ok ? EXIT.done : EXIT.refused, problems, restoredAt: selection.at };
+}
+
+/** Without this record, the next backup would keep relying on the damaged objects. */
+async function recordDamage(connection: RestateConnection, error: unknown): Promise<void> {
+  const keys =
+    error instanceof DrError ? z.array(z.string()).safeParse(error.context.objects).data : undefined;
+  for (const [fingerprint = '', own] of grouped(keys ?? [], (key) => /^[\w-]+\/(\d+)\//.exec(key)?.[1])) {
+    const problems = own.map((key) => ({ key, state: 'damaged' as const }));
+    if (fingerprint !== '') await recordChunkDamage(openBranches(connection), { fingerprint, problems });
+  }
 }
 
 function toText({ ok, at, partitions, problems, durationMs }: RestateTested): string {

@@ -5,6 +5,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { type ClusterId, logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
+import { openPoints } from '../../engines/clusters/connection.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
 import { findUntrustedBackups, listEarlierClusters } from '../../engines/common/relatedClusters.ts';
 import { findSources } from '../../engines/native/backup/listBackups.ts';
@@ -13,7 +14,7 @@ import {
   verifyBackups,
   verifyWithEntries,
 } from '../../engines/native/backup/verifyBackups.ts';
-import { requireRepository } from '../../engines/native/connection.ts';
+import { type Connection, requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
   findCurrentBranch,
@@ -45,8 +46,10 @@ const REGISTER = {
 
 const UNREAD =
   'The data was NOT READ, so this does not show that it can be restored. Omit --no-data to read it.';
-const NO_ENTRIES = 'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries.';
-const NO_RECORDS = 'No record is archived. `vlog-dr backup` archives the records.';
+const NO_ENTRIES =
+  'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries. To check only the chains, pass --no-data.';
+const NO_RECORDS =
+  'These backups hold only metadata, and NO RECORD. `vlog-dr backup` saves the records. To check only the metadata, pass --no-data.';
 
 /** With more logs than this, logs in the same state share one line. */
 const MOST_ROWS = 20;
@@ -92,8 +95,11 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       listEarlierClusters(repository, connection.cluster.clusterId),
     )),
   ].map(({ key, problem }) => `${key}: ${problem}`);
+  const isEmpty =
+    archive !== undefined && own.logs.length > 0 && !(await hasEntries(connection, [own, ...sources]));
   const ok =
     own.ok &&
+    !isEmpty &&
     problems.length === 0 &&
     [own, ...sources].every((one) => [...one.logs, one.archive].every((part) => !part?.problems.length));
   const describe = (result: Pick<BackupsVerifyResult, 'logs' | 'archive'>): string =>
@@ -103,8 +109,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
         : verdictText(app, { ...own, logs: result.logs }, options),
       ...(result.archive ? archiveText(result.archive, result === own ? 'current' : 'replaced') : []),
     ].join('\n');
-  const hasEntries = own.archive !== undefined || own.logs.some(({ data }) => data?.objects);
-  const depth = archive === undefined ? UNREAD : own.logs.length > 0 && !hasEntries && NO_ENTRIES;
+  const depth = archive === undefined ? UNREAD : isEmpty && NO_ENTRIES;
   app.out.result(
     {
       ...own,
@@ -122,6 +127,15 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   );
   return ok ? EXIT.done : EXIT.attention;
 };
+
+/** The backups of logs that are still empty have no data objects, but a moment or a restore point. */
+async function hasEntries(
+  connection: Connection,
+  verdicts: readonly Pick<BackupsVerifyResult, 'logs' | 'archive'>[],
+): Promise<boolean> {
+  if (verdicts.some(({ archive, logs }) => archive || logs.some(({ data }) => data?.objects))) return true;
+  return (await openPoints(connection).list(connection.cluster.clusterId)).length > 0;
+}
 
 function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'backups verify'>): string {
   if (result.logs.length === 0)
@@ -181,7 +195,11 @@ async function verifyRestate(
   const problems = branches.flatMap((branch) => branch.problems);
   const current = branches.find(({ state }) => state === 'current');
   const restate = { registerSets, restorable: current?.restorable ?? [], problems, branches };
-  const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0;
+  const isEmpty =
+    options.flag('data') &&
+    problems.length === 0 &&
+    branches.every(({ restorable, restorePoints }) => restorable.length + restorePoints === 0);
+  const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0 && !isEmpty;
   const result: BackupsVerifyResult = {
     ok,
     repository: backups.repository.url,
@@ -189,8 +207,7 @@ async function verifyRestate(
     restate,
     ...(!options.flag('data') && { isDataUnread: true }),
   };
-  const hasRecords = branches.some((branch) => branch.restorable.length + branch.problems.length > 0);
-  const depth = options.flag('data') ? !hasRecords && NO_RECORDS : UNREAD;
+  const depth = options.flag('data') ? isEmpty && NO_RECORDS : UNREAD;
   const describe = (branch: VerifiedBranch): string[] => [
     `${plural(branch.registerSets, 'register set')}, ${plural(branch.problems.length, 'problem')}${options.flag('data') ? '' : '; snapshots and records not read'}`,
     ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),

@@ -90,7 +90,7 @@ test('verification fails if no moment is restorable, although every object is in
     );
   expect(await verify(await copyListed(repository, keys))).toMatchObject({
     restorable: [],
-    problems: [{ problem: expect.stringContaining('no moment can be restored') }],
+    problems: [{ problem: expect.stringContaining('they cannot be restored') }],
   });
   // A cluster whose records are not archived is not expected to have a restorable moment.
   expect((await verify(new SampleArchive())).problems).toEqual([]);

@@ -1,4 +1,5 @@
 import type { Span } from '../../archive.ts';
+import { nextCommand } from '../../commandLine.ts';
 import { largest, omitUndefined } from '../../compare.ts';
 import type { LogletId } from '../../ids.ts';
 import type { IncompleteMoment } from '../../native/incompleteMoment.ts';
@@ -34,7 +35,8 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
       message:
         `${first.key} is ${first.state}. ${first.problem} ` +
         `No archived moment${range ? ` after ${momentText(range.until)}` : ''} can be restored. ` +
-        'The follower uploads the entries again if the LogServers still have them.',
+        `${state.isFollowed ? 'The follower' : 'A backup'} uploads the entries again if the LogServers still have them.`,
+      ...(!state.isFollowed && { next: nextCommand('backup') }),
     });
   if (!isBroken && state.isFollowed && lagSeconds * 1_000 > MAX_LAG_MS)
     found.push({

@@ -45,18 +45,18 @@ export async function verifyArchive(archive: RecordArchive, isDeep: boolean): Pr
 }
 
 /**
- * Returns the verdict's problems, or a problem of its own if records were archived and yet no moment can be
- * restored. An incomplete copy of a repository can be in that state although each of its objects is intact.
+ * Returns the verdict's problems, or a problem of its own if the newest records cannot be restored. An incomplete copy
+ * of a repository can be in that state although each of its objects is intact.
  */
 export async function requireRestorable(
   archive: RecordArchive,
   { restorable, problems }: ArchiveVerdict,
 ): Promise<readonly ArchiveProblem[]> {
-  if (restorable.length > 0 || problems.length > 0) return problems;
+  if (problems.length > 0) return problems;
   const newest = (await archive.listNumbers()).at(-1);
-  if (newest === undefined) return [];
+  if (newest === undefined || restorable.some(({ history }) => history === newest)) return [];
   const problem =
-    'No base is continued by the archived records, so no moment can be restored. If this repository is a ' +
+    'No base is continued by the newest archived records, so they cannot be restored. If this repository is a ' +
     'copy, synchronize it again. Otherwise run `vlog-dr backup`.';
   return [toMissing(archive.keys(newest).prefix, problem)];
 }

@@ -65,7 +65,7 @@ test('the checks read the data, and say so if it was not saved or not read', asy
   const assessed = unfolded(await sandbox.here(0, ['assess']));
   expect(assessed).toContain('Backup WARN only the metadata');
   expect(assessed).toContain('Total loss WARN would cost every entry (6 now)');
-  expect(await sandbox.here(0, ['backups', 'verify'])).toContain('NO ENTRY');
+  expect(await sandbox.here(3, ['backups', 'verify'])).toContain('NO ENTRY');
   expect(await sandbox.here(3, ['backups', 'test-restore'])).toContain('NO ENTRY WAS RESTORED');
 
   await sandbox.must(0, 'backup');
@@ -74,8 +74,11 @@ test('the checks read the data, and say so if it was not saved or not read', asy
   expect(await sandbox.here(0, ['backups', 'verify', '--no-data'])).toContain('entries not read');
   expect(await sandbox.json(0, 'backups', 'test-restore', '--no-data')).toMatchObject({ isDataUnread: true });
   expect((await sandbox.run(['backups', 'test-restore'])).code).toBe(4);
-  expect(await sandbox.here(3, ['assess'])).toContain('TEST_RESTORE_FAILED');
+  expect(await sandbox.here(3, ['assess'])).toMatch(/TEST_RESTORE_FAILED.*^Next: `vlog-dr backup[` ]/ms);
   await sandbox.must(3, 'backups', 'verify');
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'backups', 'test-restore');
+  await sandbox.must(0, 'assess');
 });
 
 test('a test restore reads the entries of a backup that has no moment', async () => {

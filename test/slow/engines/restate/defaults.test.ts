@@ -20,7 +20,8 @@ test('without any option, a backup brings back every payment after the loss of e
   await sandbox.stopLoad();
 
   await cli.must(0, 'backup', '--no-data');
-  expect((await cli.run(['assess'])).stdout).toMatch(/Total loss +WARN +would cost all state/);
+  expect((await cli.run(['assess'])).stdout).toMatch(/Total loss +WARN +would cost all work/);
+  await cli.must(3, 'backups', 'verify');
   await cli.must(0, 'backup');
   expect((await cli.must(0, 'backups', 'verify')).stderr).toContain('reading the data');
 

@@ -124,7 +124,7 @@ const archiveWithoutBase: Check<RestateState> = (state) => {
   if (state.archive?.problems.length !== 0) return [];
   const message =
     `The records that were archived since ${momentText(newest.startedAt)} cannot be restored, ` +
-    'because no base precedes them. A running follower takes one, or raises the alarm baseFailing.';
+    'because no base precedes them. A backup or a running follower takes one, or says what prevents it.';
   return advise(state, { code: 'ARCHIVE_WITHOUT_BASE', message });
 };
 
