@@ -7,6 +7,7 @@ import {
   listSilentMembers,
   nameServerState,
 } from '../../core/findings/stateNames.ts';
+import { formatTime } from '../../core/moment.ts';
 import { isEnsemble } from '../../core/native/logletKinds.ts';
 import { describeRates } from '../../core/restate/restore/restoreTime.ts';
 import { versionsText } from '../../core/restate/text.ts';
@@ -175,7 +176,7 @@ function totalLossText(assessment: Assessment): string[] {
   const hasDamagedBackup = [archive, restorePoint].some((backup) => backup?.problems?.length);
   const cost =
     restorableAt !== null
-      ? `${entries}: a restore returns to ${momentText(restorableAt)}`
+      ? `${entries}: a restore returns to ${formatTime(restorableAt)}`
       : logs.some(({ data }) => data !== null)
         ? `${entries}, with the playbook restore-in-place: the backups have no moment for \`restore --to\``
         : `every entry (${lostEntries} now): ${hasDamagedBackup ? 'no backup is intact' : 'none is backed up'}`;

@@ -49,8 +49,7 @@ export async function testRestate(
     selectedAt: steady.now(),
     node: await load(selected.selection),
   })).catch(async (error: unknown) => {
-    await recordDamage(connection, error);
-    throw error;
+    throw error instanceof DrError ? await recordDamage(connection, error) : error;
   });
   const problems = [...node.problems];
   if (problems.length === 0 && selection.warnings.length === 0) {
@@ -80,14 +79,20 @@ export async function testRestate(
   return { exit: result.ok ? EXIT.done : EXIT.refused, problems, restoredAt: selection.at };
 }
 
-/** Without this record, the next backup would keep relying on the damaged objects. */
-async function recordDamage(connection: RestateConnection, error: unknown): Promise<void> {
-  const keys =
-    error instanceof DrError ? z.array(z.string()).safeParse(error.context.objects).data : undefined;
-  for (const [fingerprint = '', own] of grouped(keys ?? [], (key) => /^[\w-]+\/(\d+)\//.exec(key)?.[1])) {
+/**
+ * Records the objects that a failed test has found damaged, so that the next backup does not rely on them. Returns the
+ * error with that backup as its advice, because the cluster itself needs no restore.
+ */
+async function recordDamage(connection: RestateConnection, error: DrError): Promise<DrError> {
+  const { code, message, context } = error;
+  const keys = z.array(z.string()).safeParse(context.objects).data ?? [];
+  for (const [fingerprint, own] of grouped(keys, (key) => /^[\w-]+\/(\d+)\//.exec(key)?.[1])) {
     const problems = own.map((key) => ({ key, state: 'damaged' as const }));
-    if (fingerprint !== '') await recordChunkDamage(openBranches(connection), { fingerprint, problems });
+    if (fingerprint !== undefined)
+      await recordChunkDamage(openBranches(connection), { fingerprint, problems });
   }
+  const hint = 'Run `vlog-dr backup`, which replaces the objects that the cluster can still supply.';
+  return keys.length === 0 ? error : new DrError(code, { message, context, hint, cause: error });
 }
 
 function toText({ ok, at, partitions, problems, durationMs }: RestateTested): string {

@@ -11,9 +11,10 @@ import {
 import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
+import { formatTime } from '../../core/moment.ts';
 import type { Restore } from '../../core/native/lineage/lineage.ts';
 import type { RestoreState } from '../../core/native/restoreState.ts';
-import { logsText, momentText } from '../../core/text.ts';
+import { logsText } from '../../core/text.ts';
 import type { Origin } from '../../repository/native/lineage/origins.ts';
 import { findReplacement, readOrigins } from '../../repository/native/lineage/restores.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
@@ -149,6 +150,6 @@ export async function findRestoredCut(
 
 function describeCut({ id, name, at, moment }: StoredCut): string {
   if (moment?.incomplete)
-    return `an archived moment of ${momentText(at)} that is incomplete in ${logsText(moment.incomplete)}`;
-  return `${moment ? 'an archived moment' : `restore point ${name ?? id}`} of ${momentText(at)}`;
+    return `an archived moment of ${formatTime(at)} that is incomplete in ${logsText(moment.incomplete)}`;
+  return `${moment ? 'an archived moment' : `restore point ${name ?? id}`} of ${formatTime(at)}`;
 }

@@ -11,7 +11,7 @@ async function setUp() {
   const sandbox = await CliSandbox.up('--servers', '3', '--repo', 'file:///REPO');
   onTestFinished(() => sandbox.down());
   await sandbox.here(0, ['sandbox', 'load', '--entries', '10']);
-  await sandbox.here(0, ['backup', '--data']);
+  await sandbox.here(0, ['backup', '--log', '1']);
   await sandbox.here(0, ['log', 'trim', '1', '--to', '2', '--apply', '--yes']);
   const repository = `${sandbox.dir}.repo`;
   const find = async (pattern: RegExp) =>
@@ -51,7 +51,7 @@ test('a moment uses the entries that were uploaded in place of an emptied object
   const { sandbox, find, entries } = await setUp();
   await archiveMoment(sandbox);
   await writeFile(await find(/\.entries$/), '');
-  expect(await sandbox.here(0, ['backups', 'verify'])).toContain('listed, not read');
+  expect(await sandbox.here(0, ['backups', 'verify', '--no-data'])).toContain('NOT READ');
   await sandbox.here(3, ['backups', 'verify', '--data']);
   await sandbox.here(0, ['backup', '--data']);
   await loseEverything(sandbox);

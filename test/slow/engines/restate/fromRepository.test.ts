@@ -112,6 +112,13 @@ describeWith('s3', 'without any copy of a volume', () => {
       restoreTime: { base: { id } },
       findings: expect.not.arrayContaining(tooSlow),
     });
+
+    // A failed test makes the next backup replace the damaged base.
+    await follower.stop();
+    await damageSnapshots(`file://${root}`);
+    expect((await cli.must(4, 'backups', 'test-restore')).stderr).toContain('Run `vlog-dr backup');
+    await cli.must(0, 'backup');
+    await cli.must(0, 'backups', 'test-restore');
   });
 
   test('after an interrupted restore, the nodes accept the same moment but no other', async () => {

@@ -280,7 +280,8 @@ function deriveClusterId(former: ClusterId, pointId: string, stores: EmptyServer
 export function describeDamage(logId: LogId, spans: readonly Span[]): string {
   return (
     `Positions ${ranges(spans)} of log ${logId} are no longer in the repository, or are damaged. ` +
-    'Later entries, also in other logs, may depend on them. An earlier moment or restore point may be intact.'
+    'Later entries, also in other logs, may depend on them. An earlier moment or restore point may be intact, ' +
+    'and `vlog-dr backups verify` lists those moments.'
   );
 }
 

@@ -51,7 +51,7 @@ describeWith('etcd', 'an etcd that was compacted while no follower ran', () => {
     const config = sandbox.file('followed.yaml');
     const repository = `repository: {url: 'file://${sandbox.dir}.repo'}`;
     await writeFile(config, `${await sandbox.text('vlog-dr.yaml')}${repository}\n`);
-    follower = new FollowerProcess(config, ['--metrics-port', '0', '--assess-every', '1']);
+    follower = new FollowerProcess(config, ['--no-data', '--metrics-port', '0', '--assess-every', '1']);
     const { metrics } = await follower.until('started');
     const { version, reconstructed, gaps } = await follower.until('snapshot', (one) => one.version === 6);
     expect({ version, reconstructed, gaps }).toEqual({
@@ -67,6 +67,6 @@ describeWith('etcd', 'an etcd that was compacted while no follower ran', () => {
     const missing = METRICS.filter((metric) => !text.includes(`vlog_dr_${metric}`));
     expect(missing, text).toEqual([]);
     expect(await follower.stop()).toBe(0);
-    await sandbox.must(0, 'backups', 'verify', '--config', config);
+    await sandbox.must(0, 'backups', 'verify', '--no-data', '--config', config);
   }, 180_000);
 });
