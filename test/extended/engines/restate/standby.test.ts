@@ -141,7 +141,7 @@ describeWith('s3', 'a standby of three nodes', () => {
     expect(await returned.stop()).toBe(3);
     expect([...returned.seen('history'), ...returned.seen('registers')]).toEqual([]);
     await west.cli.must(0, 'backup', '--data');
-    await west.cli.must(0, 'backups', 'verify', '--no-data');
+    await west.cli.must(0, 'backups', 'verify');
   });
 
   test('loses no acknowledged call in a switchover and a failback', async () => {
