@@ -29,7 +29,7 @@ describeWith('tmux', 'the tutorial', () => {
       'INFO s1 does not know that segment 3 of log 1 has ended',
       'Next: `vlog-dr repair',
       'sandbox: OK',
-      'would cost 0 entries$',
+      'would cost 0 entries: a restore returns to',
       'Begin\\?',
       'PROVEN',
     ];
