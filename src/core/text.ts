@@ -19,10 +19,10 @@ export function momentText(at: number): string {
     .replace(/\.\d+Z$/, ' UTC');
 }
 
-/** Describes a restorable range. Its start is rounded up, because a restore selects the last moment up to its time. */
+/** Describes a restorable range. Both times are exact, because a rounded one may select another backup, or none. */
 export function rangeText({ from, until }: { readonly from: number; readonly until: number }): string {
-  const start = Math.ceil(from / 1_000) * 1_000;
-  return `from ${momentText(start)} to ${momentText(Math.max(start, until))}`;
+  const [start, end] = [from, until].map((at) => new Date(at).toISOString());
+  return `from ${start} to ${end}`;
 }
 
 /** A width that fits every terminal and is not rewrapped in a ticket. */

@@ -1,5 +1,6 @@
 import type { Options } from '../../cli/options.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { formatTime } from '../../core/moment.ts';
 import { describeGaps } from '../../core/restate/restore/archiveReport.ts';
 import { inflect, listOf, momentText, plural } from '../../core/text.ts';
 import { extendLocks } from '../../engines/clusters/locks.ts';
@@ -56,7 +57,7 @@ export async function backupRestate(
 
 function recordsText({ sentRecords, completeUntil, gaps, base, problem }: RecordsBackup): string {
   return listOf(
-    `${plural(sentRecords, 'new record')} ${inflect(sentRecords, 'was', 'were')} archived. The archive is complete until ${momentText(completeUntil)}.`,
+    `${plural(sentRecords, 'new record')} ${inflect(sentRecords, 'was', 'were')} archived. The archive is complete until ${formatTime(completeUntil)}.`,
     base === null
       ? 'These records CANNOT BE RESTORED, because no base precedes them.'
       : `A restore starts from the base of ${momentText(base.at)}.`,

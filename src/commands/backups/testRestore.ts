@@ -71,7 +71,7 @@ async function testSnapshots(app: App, connection: Connection, ids: readonly str
   const tested = await testRestore({ deps, into, clock: app.clock, readsData }, ids);
   // Without a moment, a total loss cannot be undone with `restore --to`, however sound the chains are.
   const result = readsData && tested.ok ? { ...tested, ok: false, verdict: 'attention' as const } : tested;
-  const next = readsData && result.verdict !== 'mismatch' ? nextCommand('backup') : undefined;
+  const next = readsData && result.logs.every(isCurrent) ? nextCommand('backup') : undefined;
   app.out.result(result, () => toText(app, result), next);
   const mismatches = result.logs.flatMap((log) => log.problems).filter(({ kind }) => kind === 'mismatch');
   const problems = result.logs.flatMap(({ logId, id }) =>
@@ -82,6 +82,11 @@ async function testSnapshots(app: App, connection: Connection, ids: readonly str
     exit: EXITS[result.verdict],
     problems: [...mismatches.map(({ message }) => message), ...problems],
   };
+}
+
+/** A backup cannot help while the live register contradicts the snapshot. */
+function isCurrent({ register, id }: TestRestoreResult['logs'][number]): boolean {
+  return id === null || register === 'same' || register === 'behind';
 }
 
 const EXITS: Readonly<Record<TestRestoreResult['verdict'], ExitCode>> = {

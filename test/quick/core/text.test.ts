@@ -26,11 +26,8 @@ test('shellWords returns the words that shellText joined', () => {
   );
 });
 
-test('a restorable range never starts before its first moment', () => {
-  expect(rangeText({ from: 6_038, until: 9_900 })).toBe(
-    'from 1970-01-01 00:00:07 UTC to 1970-01-01 00:00:09 UTC',
-  );
+test('a restorable range names its exact ends', () => {
   expect(rangeText({ from: 6_038, until: 6_900 })).toBe(
-    'from 1970-01-01 00:00:07 UTC to 1970-01-01 00:00:07 UTC',
+    'from 1970-01-01T00:00:06.038Z to 1970-01-01T00:00:06.900Z',
   );
 });

@@ -7,6 +7,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { decodeProducedEvent, formatProducerId } from '../format/producers.ts';
 import { computeProducerId } from '../format/subscriptions.ts';
 import { toMilliseconds } from '../moments/scan.ts';
+import { SnapshotDamage } from '../moments/source.ts';
 import { type Ends, type Records, readSpan, WINDOW } from './kafkaOffsets.ts';
 import type { LaterRecords } from './laterRecords.ts';
 import { readSnapshotOffsets } from './snapshotOffsets.ts';
@@ -21,12 +22,14 @@ const END_OF_LOG = 1n << 64n;
  * snapshots show every producer that ever sent an event, so one that was idle before the cut is found too.
  * One that began after the cut is found in the later backups.
  * Restate's own Kafka subscriptions are left out, because they are paused instead.
+ * If the restore `loadsBase`, damage to its snapshots throws `SnapshotDamage`, because no consent would help.
  */
 export async function findProducers(
   records: Records,
   cut: Ends,
   subscriptions: readonly Subscription[],
   later: LaterRecords,
+  { loadsBase = false }: { readonly loadsBase?: boolean } = {},
 ): Promise<FoundProducers> {
   const logs = cut.logs.map(({ logId: id, end }) => {
     const logId = Number(id);
@@ -35,6 +38,7 @@ export async function findProducers(
   });
   const scan = new EventScan(records, cut.at);
   const stored = 'base' in records ? await readSnapshotOffsets(records) : undefined;
+  if (loadsBase && stored?.damage) throw new SnapshotDamage(stored.damage);
   await TaskPool.each(logs, LOGS_AT_A_TIME, (log) =>
     scan.read(log, { from: log.from, to: log.end + WINDOW }),
   );

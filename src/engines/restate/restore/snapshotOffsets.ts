@@ -6,7 +6,7 @@ import { type BaseFile, type BaseSnapshot, CHUNK_BYTES } from '../../../reposito
 import { TaskPool } from '../../../system/concurrency.ts';
 import { decodeProducerEntry, encodeProducerPrefix } from '../format/producers.ts';
 import { scanTable, type TableFile } from '../format/tableFile.ts';
-import { type Source, toDamage } from '../moments/source.ts';
+import { type Damage, type Source, toDamage } from '../moments/source.ts';
 
 const LOGS_AT_A_TIME = 4;
 
@@ -14,9 +14,14 @@ const LOGS_AT_A_TIME = 4;
 export async function readSnapshotOffsets({
   bases,
   base,
-}: Source): Promise<{ readonly offsets: ReadonlyMap<string, bigint>; readonly isComplete: boolean }> {
+}: Source): Promise<{
+  readonly offsets: ReadonlyMap<string, bigint>;
+  readonly isComplete: boolean;
+  readonly damage: Damage | undefined;
+}> {
   const offsets = new Map<string, bigint>();
   let isComplete = true;
+  let damage: Damage | undefined;
   await TaskPool.each(base.logs, LOGS_AT_A_TIME, async ({ logId, snapshot }) => {
     const prefix = encodeProducerPrefix(logId);
     for (const file of snapshot === undefined ? [] : listFilesWith(prefix, snapshot))
@@ -26,11 +31,11 @@ export async function readSnapshotOffsets({
           offsets.set(producer, largest(offset, offsets.get(producer) ?? offset));
         }
       } catch (error) {
-        if (!(error instanceof RangeError)) toDamage(error);
+        if (!(error instanceof RangeError)) damage = toDamage(error);
         isComplete = false;
       }
   });
-  return { offsets, isComplete };
+  return { offsets, isComplete, damage };
 }
 
 const keyRangesSchema = z.object({

@@ -75,6 +75,7 @@ export async function restoreFromRepository(
             selection,
             subscriptions === 'unreadable' ? [] : subscriptions,
             await openLater(),
+            { loadsBase: true },
           )
         : NO_PRODUCERS;
     const settings = await readSavedSettings(connection, selection.source.fingerprint);
