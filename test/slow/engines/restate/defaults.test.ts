@@ -1,4 +1,4 @@
-import { appendFile, rename } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { RestateSandbox } from '../../../support/restate.ts';
@@ -7,15 +7,15 @@ test('without any option, a backup brings back every payment after the loss of e
   const sandbox = await RestateSandbox.up('builtin', '--servers', '1');
   onTestFinished(() => sandbox.down());
   const { cli } = sandbox;
-  const { localRunDir } = parse(await cli.text('vlog-dr.yaml'));
+  const { localRunDir, nodes } = parse(await cli.text('vlog-dr.yaml'));
   await cli.must(
     0,
     ...['init', '--driver', 'restate', '--address', sandbox.address('n1'), '--out', cli.file('made.yaml')],
     ...['--repository', `file://${cli.dir}.repo`],
   );
-  await rename(cli.file('made.yaml'), cli.file('vlog-dr.yaml'));
   // This lets the restore start the sandbox's node, which an operator would do by hand.
-  await appendFile(cli.file('vlog-dr.yaml'), stringify({ localRunDir }));
+  const made = parse(await cli.text('made.yaml'));
+  await writeFile(cli.file('vlog-dr.yaml'), stringify({ ...made, localRunDir, nodes }));
   await sandbox.until(sandbox.startLoad({ isPaced: false }), 20);
   await sandbox.stopLoad();
 

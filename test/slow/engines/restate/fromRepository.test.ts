@@ -205,6 +205,9 @@ describeWith(['s3', 'etcd'], 'with the metadata in etcd', () => {
       await cli.must(0, 'sandbox', 'lose-metastore');
       await cli.must(0, 'restore', '--to', name, ...apply);
       if (name === 'second') break;
+      // A node that is still starting exits if the metadata vanishes, and no log is proven without it.
+      await sandbox.until(sandbox.startLoad({ isPaced: false }), 10);
+      await sandbox.applied();
       const truth = await sandbox.chains();
       await cli.must(0, 'sandbox', 'lose-metastore');
       await cli.must(0, 'rebuild-metastore', '--from-loglets', '--old-metastore-destroyed', ...apply);
