@@ -12,8 +12,9 @@ import { describeLogGaps, findPointDoubt, findPointObstacles } from '../../core/
 import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { comparePoint } from '../../engines/native/backup/compareLive.ts';
+import { type ReadResults, verifyWithEntries } from '../../engines/native/backup/verifyBackups.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
-import type { Connection } from '../../engines/native/connection.ts';
+import { type Connection, requireRepository } from '../../engines/native/connection.ts';
 import { observePoint } from '../../engines/native/observe/observePoint.ts';
 import { findOwnPast, requireNative } from '../../engines/native/restore/choosePoint.ts';
 import { findNewestCut, resolveRelativeTime } from '../../engines/native/restore/cuts.ts';
@@ -22,6 +23,7 @@ import { openCut } from '../../engines/native/restore/openCut.ts';
 import { refillLogs } from '../../engines/native/restore/refillLog.ts';
 import { verify } from '../../engines/native/verify/verify.ts';
 import { pointTitle } from '../../plans/text.ts';
+import { reportDamage } from '../../repository/checks/reportDamage.ts';
 import { pointNameSchema } from '../../repository/restorePoint.ts';
 import type { App } from '../shared/app.ts';
 import { runCheck, type TestOutcome } from './testRecord.ts';
@@ -63,6 +65,7 @@ export async function testPoint(
   const { point, doubts, incomplete } = cut;
   const { cluster, url } = await throwAwayCluster(app, connection);
   const restored = await testRestorePoint(cut, cluster);
+  if (!restored.ok) await recordDamage(app, connection);
   // The live logs have other loglets than a cut of an earlier cluster.
   const isOwn = point.cluster.id === connection.cluster.clusterId;
   const live = isOwn
@@ -97,6 +100,14 @@ export async function testPoint(
   const next = live.problems.length > 0 ? nextCommand('restore-point create') : remedy;
   app.out.result(tested, () => pointTestedText(tested, restored.ok && live.problems.length === 0), next);
   return { exit: tested.ok ? EXIT.done : EXIT.refused, problems, restoredAt: point.at };
+}
+
+/** A restore stops at the first damaged object. This records all of them, so that the next backup relies on none. */
+async function recordDamage(app: App, connection: Connection): Promise<void> {
+  const deps = requireRepository(connection);
+  const results: ReadResults = new Map();
+  await verifyWithEntries(app, deps, { archive: deps.archive, results });
+  await reportDamage(deps, deps.archive, results);
 }
 
 /** Selects the newest cut of the configured cluster, or any cut of its history. */

@@ -1,11 +1,16 @@
 import { z } from 'zod';
 import { positionSchema } from '../../core/codec/common.ts';
-import { grouped } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError } from '../../core/errors.ts';
 import { formatTime } from '../../core/moment.ts';
 import { durationText, plural } from '../../core/text.ts';
-import { openBranches, recordChunkDamage } from '../../engines/restate/backup/branches.ts';
+import {
+  findBranches,
+  findCurrentBranch,
+  openBranches,
+  recordChunkDamage,
+  verifyBranch,
+} from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { useMoment } from '../../engines/restate/moments/select.ts';
 import { storeMeasurement, withWatchMs } from '../../engines/restate/restore/measure.ts';
@@ -49,7 +54,7 @@ export async function testRestate(
     selectedAt: steady.now(),
     node: await load(selected.selection),
   })).catch(async (error: unknown) => {
-    throw error instanceof DrError ? await recordDamage(connection, error) : error;
+    throw error instanceof DrError ? await recordDamage(app, connection, error) : error;
   });
   const problems = [...node.problems];
   if (problems.length === 0 && selection.warnings.length === 0) {
@@ -80,19 +85,17 @@ export async function testRestate(
 }
 
 /**
- * Records the objects that a failed test has found damaged, so that the next backup does not rely on them. Returns the
- * error with that backup as its advice, because the cluster itself needs no restore.
+ * A restore stops at the first damaged object. This records all of them, so that the next backup relies on none.
+ * Returns the error with that backup as its advice, because the cluster itself needs no restore.
  */
-async function recordDamage(connection: RestateConnection, error: DrError): Promise<DrError> {
+async function recordDamage(app: App, connection: RestateConnection, error: DrError): Promise<DrError> {
   const { code, message, context } = error;
-  const keys = z.array(z.string()).safeParse(context.objects).data ?? [];
-  for (const [fingerprint, own] of grouped(keys, (key) => /^[\w-]+\/(\d+)\//.exec(key)?.[1])) {
-    const problems = own.map((key) => ({ key, state: 'damaged' as const }));
-    if (fingerprint !== undefined)
-      await recordChunkDamage(openBranches(connection), { fingerprint, problems });
-  }
+  if (!Array.isArray(context.objects) || context.objects.length === 0) return error;
+  const deps = openBranches(connection);
+  for (const branch of await findBranches(deps, await findCurrentBranch(deps)))
+    await recordChunkDamage(deps, await verifyBranch(deps.backups, branch, app));
   const hint = 'Run `vlog-dr backup`, which replaces the objects that the cluster can still supply.';
-  return keys.length === 0 ? error : new DrError(code, { message, context, hint, cause: error });
+  return new DrError(code, { message, context, hint, cause: error });
 }
 
 function toText({ ok, at, partitions, problems, durationMs }: RestateTested): string {

@@ -117,13 +117,7 @@ async function checkCurrent({ repository }: SetBackups, fingerprint: bigint): Pr
  * Stores the damage that a check has found in chunks, which the next backup would otherwise reuse. Chunks that
  * were known to be damaged are read again, in case the earlier reader merely lacked their identity.
  */
-export async function recordChunkDamage(
-  deps: BackedUpRestate,
-  branch: {
-    readonly fingerprint: string;
-    readonly problems: readonly Pick<ArchiveProblem, 'key' | 'state'>[];
-  },
-): Promise<void> {
+export async function recordChunkDamage(deps: BackedUpRestate, branch: VerifiedBranch): Promise<void> {
   const { repository } = deps.backups;
   const clusterId = BigInt(branch.fingerprint);
   const { problems: known } = await KnownDamage.read(repository, clusterId);

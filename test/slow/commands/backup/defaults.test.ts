@@ -75,7 +75,6 @@ test('the checks read the data, and say so if it was not saved or not read', asy
   expect(await sandbox.json(0, 'backups', 'test-restore', '--no-data')).toMatchObject({ isDataUnread: true });
   expect((await sandbox.run(['backups', 'test-restore'])).code).toBe(4);
   expect(await sandbox.here(3, ['assess'])).toMatch(/TEST_RESTORE_FAILED.*^Next: `vlog-dr backup[` ]/ms);
-  await sandbox.must(3, 'backups', 'verify');
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'backups', 'test-restore');
   await sandbox.must(0, 'assess');
@@ -86,6 +85,7 @@ test('a test restore reads the entries of a backup that has no moment', async ()
   expect(await sandbox.here(0, ['backup', '--log', '1,2'])).toContain('does not include this backup');
   await overwrite(/\.entries$/);
   await sandbox.must(4, 'backups', 'test-restore');
+  await sandbox.must(3, 'backups', 'verify');
 });
 
 test("the library's trim lets the follower archive the entries first", async () => {
