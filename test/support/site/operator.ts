@@ -23,6 +23,7 @@ export interface Desk {
 const USUAL_ANSWERS: NonNullable<Knowledge['answers']> = [
   [/^If you have a snapshot/, ''],
   [/^Press Enter to continue/, ''],
+  [/^Create keys that sign/, 'n'],
   [/^Begin\?/, /^Begin/],
   [/^\d+ playbooks fit/, /\(recommended\)/],
   [/^Is it done\?|effect is not visible/, /^Wait for it/],
