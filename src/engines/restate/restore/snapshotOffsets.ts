@@ -11,10 +11,7 @@ import { type Damage, type Source, toDamage } from '../moments/source.ts';
 const LOGS_AT_A_TIME = 4;
 
 /** Reads the highest offset that the snapshots of a base have received from each producer. */
-export async function readSnapshotOffsets({
-  bases,
-  base,
-}: Source): Promise<{
+export async function readSnapshotOffsets({ bases, base }: Source): Promise<{
   readonly offsets: ReadonlyMap<string, bigint>;
   readonly isComplete: boolean;
   readonly damage: Damage | undefined;
