@@ -192,9 +192,7 @@ export class EtcdGateway {
     throw failure ?? new EtcdError('notDone', 'unreachable', 'no endpoint is configured');
   }
 
-  /**
-   * Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. It is used only for reads.
-   */
+  /** Asks the endpoints at the positions `from` to `to` (exclusive) concurrently. It is used only for reads. */
   async #askRemaining<T>(
     attempt: (endpoint: string) => Promise<T>,
     { from, to, failure }: { readonly from: number; readonly to: number; readonly failure: EtcdError },

@@ -94,7 +94,10 @@ describe('assess, when the repository holds more than the nodes', () => {
 
   test('does not advise a restore from a repository that has only metadata', async () => {
     const deps = await depsFor(waitingNodes(EMPTY), await backUpLab({ hasBase: false }));
-    expect(await assess(deps)).toMatchObject({ codes: ['CLUSTER_LOST'], next: 'vlog-dr restore-point list' });
+    expect(await assess(deps)).toMatchObject({
+      codes: ['CLUSTER_LOST', 'RESTORE_POINT_DAMAGED'],
+      next: 'vlog-dr restore-point list',
+    });
   });
 
   test.each([

@@ -88,10 +88,10 @@ test('without a follower, assess and doctor notice lost entries, and their advic
   const { restorePoint, next, logs } = await assess(3);
   expect(logs[0]?.data?.upTo ?? '0').toBe('0');
   expect(restorePoint?.problems).toEqual([expect.stringContaining(key)]);
-  expect(next).toMatchObject({ command: expect.stringContaining('restore-point create') });
+  expect(next).toMatchObject({ command: expect.stringMatching(/^vlog-dr backup( |$)/) });
   expect((await sandbox.must(3, 'assess')).stdout).toMatch(/^Point +WARN/m);
   expect((await sandbox.must(3, 'doctor')).stdout).toMatch(/FAILED +Newest restore point/);
-  await sandbox.must(0, 'restore-point', 'create');
+  await sandbox.must(0, 'backup');
   await assess(0);
   await sandbox.must(0, 'backups', 'test-restore', '--point', 'old');
 });
