@@ -24,6 +24,8 @@ test('the commands for backups cover the signed and encrypted archive of a kille
   const empty = await awaitMoment();
   for (const log of ['1', '2']) await sandbox.here(0, ['log', 'append', log], 'a\nb\nc\n');
   await sandbox.here(0, ['log', 'trim', '1', '--to', '3', '--apply', '--yes']);
+  // A moment uses the chains that were read before it, so only the second one is sure to know of the trim.
+  await awaitMoment();
   const last = await awaitMoment();
   const scraped = await (await fetch(metrics)).text();
   for (const line of ['archive_records_total 6', 'archive_gaps_total 0', 'backed_up 1'])
