@@ -1,15 +1,14 @@
 import { parseAcceptLoss } from '../../cli/acceptLoss.ts';
 import type { Command } from '../../cli/app.ts';
-import { type Options, parseLogId } from '../../cli/options.ts';
-import { replaceValue, sameCommand } from '../../cli/typed.ts';
+import { parseLogId } from '../../cli/options.ts';
+import { replaceValue } from '../../cli/typed.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { requireRepository } from '../../engines/native/connection.ts';
-import { AmbiguousHistory } from '../../engines/native/restore/lineage/chooseHistory.ts';
 import type { OpenCut } from '../../engines/native/restore/openCut.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../shared/app.ts';
-import { selectHistory } from '../shared/selectHistory.ts';
+import { withChosenHistory } from '../shared/selectHistory.ts';
 import { chooseJob } from './job.ts';
 import { observeAndPlan, restoreKind } from './native/log/plan.ts';
 import { observePast } from './native/past/observe.ts';
@@ -43,19 +42,19 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
         opened: new Map<string, OpenCut>(),
         acceptLoss: parseAcceptLoss(options, 'restore --to'),
       };
-      const { plan: first, from } = await withChosenHistory(app, options, (chosen) =>
-        observeAndPlanPoint(connection.cluster, openPoints(connection), { ...request, from: chosen }),
+      const chosen = await withChosenHistory(app, options.text('from'), (from) =>
+        observeAndPlanPoint(connection.cluster, openPoints(connection), { ...request, from }),
       );
       const plan =
-        app.isAttended && (await askForAppendFirst(app.prompter, first))
+        app.isAttended && (await askForAppendFirst(app.prompter, chosen.result))
           ? await observeAndPlanPoint(connection.cluster, openPoints(connection), {
               ...request,
-              from: from ?? options.text('from'),
+              from: chosen.from,
               appendFirst: true,
             })
-          : first;
+          : chosen.result;
       // A relative time now means a later one than when the restore began.
-      const shown = withHistory(withMoment(app, plan.isResumed ? plan.point.id : wanted), from);
+      const shown = withMoment(chosen.app, plan.isResumed ? plan.point.id : wanted);
       return await finishPlan(
         shown,
         connection,
@@ -97,24 +96,4 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
 /** The suggested `--apply` command must restore the moment that the plan shows, even if a relative time was typed. */
 function withMoment(app: App, wanted: string): App {
   return { ...app, ...omitUndefined({ typed: app.typed && replaceValue(app.typed, '--to', wanted) }) };
-}
-
-function withHistory(app: App, from: string | undefined): App {
-  const command = from === undefined ? undefined : sameCommand(app.typed, '--from', from);
-  return app.typed && command ? { ...app, typed: { ...app.typed, command } } : app;
-}
-
-/** If several histories compete, asks the operator for one and plans again. `from` is the answer. */
-async function withChosenHistory<P>(
-  { prompter }: App,
-  options: Options<'restore'>,
-  makePlan: (from: string | undefined) => Promise<P>,
-): Promise<{ readonly plan: P; readonly from?: string }> {
-  try {
-    return { plan: await makePlan(options.text('from')) };
-  } catch (error) {
-    if (!(error instanceof AmbiguousHistory) || !prompter.interactive || options.has('from')) throw error;
-    const from = await selectHistory(prompter, error.histories, '--from');
-    return { plan: await makePlan(from), from };
-  }
 }

@@ -11,7 +11,7 @@ import { requireRestate } from '../../engines/clusters/connection.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { resolveRelativeTime } from '../../engines/native/restore/cuts.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
-import { assertNotReplaced, followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
+import { assertNotReplaced, findCurrent } from '../../engines/restate/moments/lineage/replacement.ts';
 import { toAbsoluteTime } from '../../engines/restate/moments/relativeTime.ts';
 import { withUnlistedClusters } from '../../engines/restate/moments/unlisted.ts';
 import type { CopyRequest } from '../../engines/restate/restore/copyMapping.ts';
@@ -29,8 +29,8 @@ interface RestateJob {
 /** Restores a whole Restate cluster from the repository, onto empty nodes. */
 export interface RepositoryJob extends RestateJob {
   readonly kind: 'repository';
-  /** The same connection, for the cluster that has replaced the configured one, if any has. */
-  readonly current: RestateConnection;
+  /** The fingerprint of the cluster whose history `--from` has chosen. */
+  readonly from: string | undefined;
   /** Present with `--as-copy`. */
   readonly copy: CopyRequest | undefined;
 }
@@ -85,16 +85,15 @@ export async function chooseJob(
     );
   const job = { connection: withUnlistedClusters(connection), wanted: await toAbsoluteTime(connection, to) };
   const copy = parseCopyRequest(options);
-  const current =
-    options.text('from') === 'volumes' ? job.connection : await followReplacements(job.connection);
-  if (await usesVolumes({ ...job, connection: current }, options)) {
+  if (await usesVolumes(job, options)) {
     // The volumes bring back the configured cluster itself, without the work of its replacement.
     await assertNotReplaced(job.connection, { onlyIfPromoted: job.wanted !== 'latest' });
     return { ...job, kind: 'volumes' };
   }
   if (options.list('acceptUnproven').some((value) => value !== 'cluster'))
     throw usageError('A cut is accepted as a whole: use `--accept-unproven cluster`.');
-  return { ...job, kind: 'repository', current, copy };
+  const from = options.text('from');
+  return { ...job, kind: 'repository', from: from === 'repository' ? undefined : from, copy };
 }
 
 async function chooseNativeJob(
@@ -161,13 +160,16 @@ async function usesVolumes(
   options: Options<'restore'>,
 ): Promise<boolean> {
   const from = options.text('from');
-  if (from !== undefined && from !== 'volumes' && from !== 'repository')
-    throw usageError(`--from takes \`repository\` or \`volumes\`, not ${JSON.stringify(from)}.`);
+  if (from !== undefined && !/^(volumes|repository|\d+)$/.test(from))
+    throw usageError(
+      `--from takes \`repository\`, \`volumes\` or a fingerprint, not ${JSON.stringify(from)}.`,
+    );
   const findUnread = (job: JobKind): string | undefined =>
     listUnreadOptions(options, [job], RESTATE_JOBS).map(toFlag)[0];
   const needsVolumes = from === 'volumes' ? '`--from volumes`' : findUnread('repository');
   const withTime = parseTime(wanted) === undefined ? undefined : '--to with a time';
-  const needsRepository = from === 'repository' ? '`--from repository`' : (findUnread('volumes') ?? withTime);
+  const needsRepository =
+    from !== undefined && from !== 'volumes' ? `\`--from ${from}\`` : (findUnread('volumes') ?? withTime);
   if (needsVolumes !== undefined && needsRepository !== undefined)
     throw usageError(
       `${needsVolumes} applies only to restoring a point onto volume copies, and ` +
@@ -175,7 +177,7 @@ async function usesVolumes(
     );
   if (needsVolumes !== undefined) return true;
   if (needsRepository !== undefined) return false;
-  return await prefersVolumes(connection, wanted);
+  return await prefersVolumes(await findCurrent(connection), wanted);
 }
 
 /** Returns `undefined` without `--as-copy`. */

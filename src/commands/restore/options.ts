@@ -38,8 +38,8 @@ export const restore = [
       ],
       [
         '--from <SOURCE>',
-        'the id of the native cluster whose history is restored, also with --as; ' +
-          'on Restate, `repository` or `volumes` (default: the repository if the nodes are empty)',
+        'the id or fingerprint of the cluster whose history is restored, also with --as; ' +
+          'on Restate also `repository` or `volumes` (default: the repository if the nodes are empty)',
       ],
       [
         '--as-copy',

@@ -86,7 +86,7 @@ export async function assessNative(
     lastTestRestore(repository, cluster.clusterId, takenAt),
     // An unreachable repository is reported as a separate finding.
     running ? [] : ignorePortError(() => assessRestore(cluster, state)),
-    ignorePortError(() => assessReplacement(cluster, state, !isRoutine)),
+    ignorePortError(() => assessReplacement(cluster, state, { restore: stored, isThorough: !isRoutine })),
     isInUse && !isRoutine && stored === undefined
       ? ignorePortError(() => describeLostWithSameName(cluster))
       : [],

@@ -8,23 +8,24 @@ import {
   reportPredecessor,
   reportTotalLoss,
 } from '../../core/findings/native/checks/clusterLost.ts';
-import { reportReplacement } from '../../core/findings/native/checks/restores.ts';
+import { DEMOTED, reportReplacement } from '../../core/findings/native/checks/restores.ts';
 import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { formatTime } from '../../core/moment.ts';
 import type { Restore } from '../../core/native/lineage/lineage.ts';
 import type { RestoreState } from '../../core/native/restoreState.ts';
 import { logsText } from '../../core/text.ts';
-import type { Origin } from '../../repository/native/lineage/origins.ts';
+import { isDemoted, listRecords, type Origin } from '../../repository/native/lineage/origins.ts';
 import { findReplacement, readOrigins } from '../../repository/native/lineage/restores.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
+import { unlessSigned } from '../../repository/signed/keyless.ts';
+import { AmbiguousHistory } from '../common/ambiguousHistory.ts';
 import type { Cluster } from '../native/cluster.ts';
 import type { Preview } from '../native/restore/choosePoint.ts';
 import { previewLatest } from '../native/restore/choosePoint.ts';
 import type { StoredCut } from '../native/restore/cuts.ts';
 import { findExactCut, findNewestCut } from '../native/restore/cuts.ts';
-import { AmbiguousHistory } from '../native/restore/lineage/chooseHistory.ts';
 import { ClusterHistories } from '../native/restore/lineage/clusterHistories.ts';
 import { describeLostWithSameName } from '../native/restore/lineage/sameName.ts';
 import { newestPoint } from './backups.ts';
@@ -112,18 +113,20 @@ async function assessNewLogs(
 }
 
 /**
- * Reports that a restore has replaced a cluster that still has its logs. `isThorough` includes the restores of
+ * Reports that a cluster which still has its logs was replaced, or demoted to a copy. `isThorough` includes the restores of
  * earlier releases, at the cost of requests for every cluster in the repository. Throws `PortError`.
  */
 export async function assessReplacement(
   { archive }: Cluster,
   { observation }: ClusterState,
-  isThorough: boolean,
+  { restore, isThorough }: { readonly restore: RestoreState | undefined; readonly isThorough: boolean },
 ): Promise<Finding[]> {
   if (archive === undefined || observation.registers.length === 0) return [];
   const replacement =
     (await findReplacement(archive)) ?? (isThorough && (await findEarlierReplacement(archive)));
-  return replacement ? [reportReplacement(replacement)] : [];
+  if (replacement) return [reportReplacement(replacement)];
+  if (!isThorough || !restore?.replaces.length) return [];
+  return isDemoted(await unlessSigned(listRecords(archive.repository, archive.clusterId))) ? [DEMOTED] : [];
 }
 
 /** Releases up to 0.6.0 did not record replacements, so they must be derived from the clusters' backups. */

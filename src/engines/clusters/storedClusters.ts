@@ -4,11 +4,11 @@ import { omitUndefined } from '../../core/compare.ts';
 import { ignoreDrError } from '../../core/errors.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { clusterId } from '../../core/ids.ts';
-import { isNewCluster, listInDoubt, listUndecided } from '../../core/native/lineage/history.ts';
+import { listUndecided, withDoubted } from '../../core/native/lineage/history.ts';
 import type { NodesConfiguration } from '../../core/restate/values.ts';
 import { clustersIn, loadConfig, type SavedConfig } from '../../repository/identity.ts';
 import type { Repository } from '../../repository/repository.ts';
-import { describeCluster } from '../../repository/restate/lineage.ts';
+import { describeCluster, listRecentlyReplaced } from '../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../repository/restate/registerSets.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { observeHistories } from '../native/restore/lineage/chooseHistory.ts';
@@ -29,8 +29,6 @@ export interface StoredCluster {
   readonly replacement?: string;
   /** Only if the repository has several clusters: its origin and its last moment. */
   readonly description?: string;
-  /** Native only: the addresses of the LogServers in the saved configuration. */
-  readonly addresses?: readonly string[];
   /** Restate only: the nodes in the newest backup. */
   readonly nodes?: NodesConfiguration;
 }
@@ -48,13 +46,11 @@ export async function listClusters(
     // An invalid configuration of one cluster must not prevent the recovery of another.
     const config =
       saved && (await ignoreDrError(() => parseConfigText(saved.text, 'the saved configuration')));
-    const addresses = config?.driver === 'native' ? config.logServers.map(({ url }) => url) : undefined;
-    return { driver: 'native', id, ...omitUndefined({ saved, name: config?.cluster.name, addresses }) };
+    return { driver: 'native', id, ...omitUndefined({ saved, name: config?.cluster.name }) };
   });
   const listRestate = async (): Promise<StoredCluster[]> => {
     const named = (await backups.clusters()).filter((one) => String(one) === wanted);
-    const fingerprints =
-      named.length > 0 ? named : (await listCurrentClusters(backups)).map(({ fingerprint }) => fingerprint);
+    const fingerprints = named.length > 0 ? named : await listRestateCandidates(backups);
     return await TaskPool.each(fingerprints, 1, async (fingerprint) => {
       const description =
         fingerprints.length > 1
@@ -66,6 +62,12 @@ export async function listClusters(
   const listNative = async () =>
     await followReplacements(repository, await Promise.all(native), { id: wanted, name: wantedName });
   return (await Promise.all([listNative(), listRestate()])).flat();
+}
+
+async function listRestateCandidates(backups: SetBackups): Promise<bigint[]> {
+  const current = (await listCurrentClusters(backups)).map(({ fingerprint }) => fingerprint);
+  const replaced = await TaskPool.each(current, 1, (one) => listRecentlyReplaced(backups, one));
+  return [...new Set([...replaced.flat(), ...current])];
 }
 
 /** A restored cluster takes the place of those that it replaces, once a backup has saved its configuration. */
@@ -86,16 +88,12 @@ async function followReplacements(
   const originals = current.filter((id) => !lineage.isCopy(id));
   const isNamed = (id: ClusterId): boolean => wanted.name !== undefined && byId.get(id)?.name === wanted.name;
   const copies = current.filter((id) => !originals.includes(id) && isConfigured(id));
-  // A cluster that took over the servers of its predecessor, or has outlived it by a week, was no rehearsal.
-  const mayBeRehearsal = (id: ClusterId, replaced: ClusterId): boolean =>
-    isNewCluster(lineage.findRestore(id)?.restoredAt, observed.clusters.get(id)?.lastAt ?? 0) &&
-    byId.get(id)?.addresses?.some((url) => !byId.get(replaced)?.addresses?.includes(url)) === true;
   const offered =
     originals.length === 0
       ? copies
       : [
           ...originals,
-          ...listInDoubt(observed, originals, mayBeRehearsal).filter(isConfigured),
+          ...withDoubted(observed, originals).filter(isConfigured),
           ...listUndecided(observed, originals).map(findConfigured),
           ...(originals.some(isNamed) ? [] : copies.filter(isNamed)),
         ];

@@ -1,3 +1,4 @@
+import { isNewCluster } from '../../core/native/lineage/history.ts';
 import { DAY_MS } from '../../core/quantities.ts';
 import { listOf, momentText } from '../../core/text.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -21,6 +22,11 @@ export interface Lineage {
    * In the repository, a rehearsal looks like a replacement that the old cluster has outlived.
    */
   readonly otherCandidates: readonly bigint[];
+  /**
+   * The clusters before `current` that may still be production, oldest first. In the repository, a rehearsal during
+   * which production was down looks like a replacement.
+   */
+  readonly inDoubt: readonly bigint[];
 }
 
 interface Member extends Branch {
@@ -46,7 +52,7 @@ export async function findLineage(backups: SetBackups, given: bigint): Promise<L
   const related = await readRelated(backups, given);
   const start = related.find(({ fingerprint }) => fingerprint === given);
   if (start === undefined)
-    return { current: given, isPromoted: false, withLaterData: [], otherCandidates: [] };
+    return { current: given, isPromoted: false, withLaterData: [], otherCandidates: [], inDoubt: [] };
   const sequence = followReplacements(related, [start]);
   const withLaterData = related.filter(
     ({ fingerprint, name, lastDataAt }) =>
@@ -68,7 +74,34 @@ export async function findLineage(backups: SetBackups, given: bigint): Promise<L
     isPromoted: sequence.length > 1 && start.promotedSuccessor !== undefined,
     withLaterData: withLaterData.map(({ fingerprint }) => fingerprint),
     otherCandidates: otherCandidates.map(({ fingerprint }) => fingerprint),
+    inDoubt: listInDoubt(sequence, () => true),
   };
+}
+
+/** Without a configuration that names one of them, a replacement that has run for a week was no rehearsal. */
+export async function listRecentlyReplaced(backups: SetBackups, current: bigint): Promise<bigint[]> {
+  const ancestry = await listAncestry(backups.repository, current);
+  if (ancestry.length === 1) return [];
+  const sequence = await TaskPool.each(
+    [...ancestry.entries()].toReversed(),
+    PARALLEL_REQUESTS,
+    ([index, one]) => readMember(backups, [one, ...ancestry.slice(index + 1)]),
+  );
+  const lastDataAt = findLastData(sequence);
+  return listInDoubt(sequence, ({ origin }) => isNewCluster(origin?.restoredAt, lastDataAt));
+}
+
+/**
+ * Lists the clusters of a sequence of replacements whose successor may have been a rehearsal. A promotion is none. The choice
+ * does not matter unless both the cluster and a later one have data.
+ */
+function listInDoubt(sequence: readonly Member[], mayBeRehearsal: (successor: Member) => boolean): bigint[] {
+  return sequence.flatMap((one, index) => {
+    const later = sequence.slice(index + 1);
+    const [successor] = later;
+    if (successor === undefined || one.promotedSuccessor === String(successor.fingerprint)) return [];
+    return one.lastDataAt > 0 && findLastData(later) > 0 && mayBeRehearsal(successor) ? one.fingerprint : [];
+  });
 }
 
 /**

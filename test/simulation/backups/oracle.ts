@@ -103,8 +103,14 @@ export async function checkLatest({
   ]);
   if (!hasPoint && saved.every((entry) => includes(inherited, entry))) return;
   const target = clusterId(world.process('init').random.uuid());
+  const find = (from?: string) =>
+    findPointToRestore(new RestorePoints(site.bucket.open()), 'latest', target, { from });
+  // A new configuration is asked about a recent replacement, which must then be the last of the choices.
   const chosen = await world.attempt(
-    findPointToRestore(new RestorePoints(site.bucket.open()), 'latest', target),
+    find().catch((error) => {
+      if (error.histories === undefined) throw error;
+      return find(error.histories.at(-1).clusterId);
+    }),
   );
   const isRight = chosen === undefined ? !hasPoint : clusterKey(chosen.point.cluster) === site.clusterId;
   world.require('latest is the latest backup', isRight, `it selects ${chosen?.point.id ?? 'no point'}`);

@@ -3,9 +3,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
+import { DAY_MS } from '../../../src/core/quantities.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { writePromotion } from '../../../src/repository/restate/bases/promotions.ts';
-import { findLineage } from '../../../src/repository/restate/lineage.ts';
+import { findLineage, listRecentlyReplaced } from '../../../src/repository/restate/lineage.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { LATER, SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { addBranch } from '../../support/restate/sampleBranches.ts';
@@ -37,7 +38,7 @@ async function promote(replaces: bigint, fingerprint: bigint, promotedAt: number
   await restore(replaces, fingerprint, promotedAt);
 }
 
-const UNCONTESTED = { withLaterData: [], otherCandidates: [] };
+const UNCONTESTED = { withLaterData: [], otherCandidates: [], inDoubt: [] };
 const succeed = (fingerprint: bigint) => findLineage(first.sets(), fingerprint);
 
 async function run(...args: string[]) {
@@ -67,6 +68,7 @@ test('a restore does not replace a cluster that was backed up afterwards, but a 
     isPromoted: false,
     withLaterData: [8n],
     otherCandidates: [8n],
+    inDoubt: [],
   });
   await promote(7n, 9n, 90);
   expect(await succeed(7n)).toMatchObject({ current: 9n, withLaterData: [] });
@@ -106,6 +108,23 @@ test('a promotion that was interrupted before its first backup has no data to fo
   expect(await succeed(7n)).toMatchObject({ current: 7n });
 });
 
+test('a restore may have been a rehearsal, unless it has no data of its own', async () => {
+  await restore(7n, 8n, 120, false);
+  expect(await succeed(7n)).toMatchObject({ current: 8n, inDoubt: [] });
+  await promote(8n, 9n, 200);
+  await restore(9n, 10n, 300);
+  expect(await succeed(7n)).toMatchObject({ current: 10n, inDoubt: [7n, 9n] });
+  expect(await succeed(10n)).toMatchObject({ inDoubt: [] });
+});
+
+test('init offers a replaced cluster until its replacement has run for a week', async () => {
+  const offer = () => listRecentlyReplaced(first.sets(), 8n);
+  const restored = await restore(7n, 8n, 120);
+  expect(await offer()).toEqual([7n]);
+  await restored.addBase(8 * DAY_MS);
+  expect(await offer()).toEqual([]);
+});
+
 test('history show reads the archive of the replacement', async () => {
   const { stdout, stderr } = await run('history', 'show', 'cart', 'alice', '--json');
   expect(JSON.parse(stdout)).toMatchObject({ archivedUntil: 181 });
@@ -121,4 +140,19 @@ test.each([
   const { code, stdout } = await run(...args, '--json');
   expect(code).toBe(4);
   expect(JSON.parse(stdout).error).toMatchObject({ code: 'E_WRONG_CLUSTER', context: { successor: '8' } });
+});
+
+test('a restore asks whether the last replacement was a rehearsal, for every kind of moment', async () => {
+  const repository = await openFileRepository(`file://${dir}/repository`);
+  await addBranch(repository, { fingerprint: 9n, replaces: 8n, restoredAt: 200 });
+  const plan = async (...args: string[]) =>
+    JSON.parse((await run('restore', ...args, '--json')).stdout).error;
+  for (const args of [['latest'], ['nightly'], ['1970-01-01T00:00:00.150Z'], ['latest', '--as-copy']]) {
+    const { context } = await plan('--from', 'repository', '--to', ...args);
+    expect(context.histories.map(({ clusterId }) => clusterId)).toEqual(['8', '9']);
+  }
+  expect((await plan('--to', 'latest', '--from', '7')).message).toContain(
+    '--from takes the id of one cluster',
+  );
+  expect((await plan('--to', 'latest', '--from', '8'))?.context?.histories).toBeUndefined();
 });

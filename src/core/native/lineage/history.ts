@@ -48,21 +48,47 @@ export function chooseHistory(observed: HistoryObservation): ClusterId[] {
 }
 
 /**
- * Adds the replaced clusters that the configuration may stand for. A restore writes its new id into the configuration that
- * it was given, so one with a replaced id is either out of date, or belongs to a production that was down during a rehearsal.
+ * Adds the clusters that may be production although the records say otherwise, because a restore may have been a rehearsal.
+ * A restore writes its new id into the configuration that it was given. So one with a replaced id is either out of date, or
+ * belongs to a production that was down during a rehearsal. One with an unknown id says nothing, so only recent changes count.
  */
-export function withConfigured(observed: HistoryObservation, offered: readonly ClusterId[]): ClusterId[] {
-  const own = observed.lineage.withReplacements(listOf(findConfigured(observed)));
-  const isSettled = (id: ClusterId): boolean => id === observed.destination.clusterId;
-  const inDoubt = listInDoubt(observed, offered, (id, replaced) => own.includes(replaced) && !isSettled(id));
-  return [...inDoubt.reverse(), ...offered];
+export function withDoubted(observed: HistoryObservation, offered: readonly ClusterId[]): ClusterId[] {
+  const { lineage, clusters, destination } = observed;
+  const configured = findConfigured(observed);
+  const own = lineage.withReplacements(listOf(configured));
+  const unsettled = offered.filter(
+    (id) => id !== destination.clusterId && (configured === undefined || own.includes(id)),
+  );
+  const replaced = listReplacedInDoubt(observed, offered, (id, earlier) =>
+    configured === undefined
+      ? isNewCluster(lineage.findRestore(id)?.restoredAt, clusters.get(id)?.lastAt ?? 0)
+      : own.includes(earlier) && id !== destination.clusterId,
+  );
+  const demoted = unsettled.flatMap((id) => listRecentlyDemoted(observed, id));
+  return [...new Set([...replaced.reverse(), ...offered, ...demoted])];
+}
+
+/**
+ * `backup --as-production` may have been run on the rehearsal. This lists the clusters that it has turned into copies of
+ * `production`, unless that one has outlived them by a week.
+ */
+function listRecentlyDemoted(observed: HistoryObservation, production: ClusterId): ClusterId[] {
+  const { lineage, clusters } = observed;
+  const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
+  const demoted = lineage
+    .listRestores()
+    .filter(({ clusterId, isDemoted }) => isDemoted && lineage.listOriginals(clusterId).includes(production))
+    .map(({ clusterId }) => clusterId);
+  return filterRestorable(observed, lineage.withReplacements(demoted)).filter(
+    (id) => clusters.get(id)?.hasCuts && isNewCluster(findLastAt(id), findLastAt(production)),
+  );
 }
 
 /**
  * Lists the clusters that the `offered` ones have replaced, if those restores may have been rehearsals while production was
  * down. That is ruled out if the operator has declared a replacement production, or if `mayBeRehearsal` denies it.
  */
-export function listInDoubt(
+function listReplacedInDoubt(
   { lineage, clusters, declared = [] }: HistoryObservation,
   offered: readonly ClusterId[],
   mayBeRehearsal: (replacement: ClusterId, replaced: ClusterId) => boolean,

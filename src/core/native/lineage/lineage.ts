@@ -29,6 +29,8 @@ export interface Restore {
   readonly isFinished: boolean;
   /** Empty for a copy. The first one is the cluster whose history the restore continues. */
   readonly replaces: readonly ClusterProgress[];
+  /** The cluster was a replacement, until the operator declared that the replaced one is production. */
+  readonly isDemoted?: true;
   /** Present if the cluster counts as a copy, but the release that restored it did not record whether it is one. */
   readonly undeclared?: { readonly hasOwnEntries: boolean; readonly hasSourceContinued: boolean };
 }

@@ -157,8 +157,9 @@ async function chooseCut(histories: Histories, selector: Selector): Promise<Foun
   return { history: cut.cluster.id, cut, searched: new Map() };
 }
 
-/** A rehearsal may have given its own point a name that production uses too. */
+/** A rehearsal may have given its own point a name that production uses too. An id names one point. */
 async function assertNotRehearsed(histories: Histories, { text }: Selector, { cut }: Found): Promise<void> {
+  if (text === cut.id) return;
   const choices = await listOffered(histories);
   const [earliest] = choices;
   if (earliest === undefined || choices.length === (await listOffered(histories, true)).length) return;

@@ -67,7 +67,11 @@ const intentSchema = z.strictObject({
 export type Intent = Frozen<z.infer<typeof intentSchema>>;
 
 /** The restore that created a native cluster. */
-export type Origin = Frozen<z.infer<typeof originSchema>> & { readonly intent?: Intent };
+export type Origin = Frozen<z.infer<typeof originSchema>> & {
+  readonly intent?: Intent;
+  /** An earlier record shows that this copy was a replacement. */
+  readonly isDemoted?: true;
+};
 export type RecordedOrigin = Origin & { readonly intent: Intent };
 
 const recordSchema = z.strictObject({
@@ -107,6 +111,11 @@ export async function listRecords(repository: Repository, cluster?: ClusterId): 
     return id === undefined ? undefined : { key, clusterId: toClusterId(id), number: Number(number), kind };
   });
   return refs.reverse();
+}
+
+/** Whether the records of one cluster show that it was a replacement, and is a copy now. */
+export function isDemoted(refs: readonly RecordRef[]): boolean {
+  return refs[0]?.kind === 'copy' && refs.some(({ kind }) => kind === 'replacement');
 }
 
 /** Returns `undefined` if the record is damaged or gone. */
@@ -161,7 +170,8 @@ export async function readOrigin(repository: Repository, clusterId: ClusterId): 
     const source = { clusterId: origin.source, lastAt, ...omitUndefined({ entries }) };
     const wasDeclared = kind === 'replacement' && origin.intent.replaces.length === 0;
     const replaces = kind === 'copy' ? [] : wasDeclared ? [source] : origin.intent.replaces;
-    return { ...origin, intent: { ...origin.intent, replaces, isFinished: kind !== 'begun' } };
+    const intent = { ...origin.intent, replaces, isFinished: kind !== 'begun' };
+    return { ...origin, intent, ...(isDemoted(refs) && { isDemoted: true }) };
   }
   const found = await readUnlessNewer(repository, originKey(clusterId), (bytes) =>
     decodeSigned(documentSchema, bytes),

@@ -46,11 +46,18 @@ async function backUp(world: TestCluster, entry: string): Promise<void> {
   await backupData(open(world), [LOG]);
 }
 
+/** A configuration with a new id is asked about a recent replacement. This answers with the newest cluster. */
+function withNewest<T>(use: (from?: string) => Promise<T>): Promise<T> {
+  return use().catch((error) => use(error.histories.at(-1).clusterId));
+}
+
 /** Restores `latest` into a new cluster. */
 async function restore({ repository }: TestCluster, number: number): Promise<TestCluster> {
   const world = await TestCluster.empty({ clusterId: idOf(number), seed: number, repository });
   const { cluster, points } = open(world);
-  const plan = await observeAndPlanPoint(cluster, points, { wanted: 'latest', acceptLoss: new Set() });
+  const plan = await withNewest((from) =>
+    observeAndPlanPoint(cluster, points, { wanted: 'latest', from, acceptLoss: new Set() }),
+  );
   await restorePointKind.apply(plan, { cluster, journal: newJournal(cluster).journal });
   await cluster.snapshots.ensureSnapshot(await world.metaStore.get(LOG), { lower: async () => undefined });
   return world;
@@ -148,7 +155,10 @@ test('a damaged origin does not stop a restore', async () => {
   const { second } = await twoClusters();
   const { id } = await takePoint(second, 'second');
   await rewriteOrigin(second, (document) => ({ ...document, garbage: true }));
-  expect(await find(second)).toMatchObject({ point: { id } });
+  const found = await withNewest((from) =>
+    findPointToRestore(open(second).points, 'latest', idOf(9), { from }),
+  );
+  expect(found).toMatchObject({ point: { id } });
 });
 
 test.each([takePoint, backUp])(
@@ -162,12 +172,12 @@ test.each([takePoint, backUp])(
   },
 );
 
-test('init selects a replacement once it has saved its configuration', async () => {
+test('init offers a replacement once it has saved its configuration', async () => {
   const { second } = await twoClusters();
   const backups = new SetBackups({ repository: second.repository, clock: second.clock, writtenBy: 'a test' });
   expect(await listClusters(backups)).toMatchObject([{ id: idOf(1) }]);
   await takePoint(second, 'second');
-  expect(await listClusters(backups)).toMatchObject([{ id: idOf(2) }]);
+  expect(await listClusters(backups)).toMatchObject([{ id: idOf(1) }, { id: idOf(2) }]);
   expect(await listClusters(backups, idOf(1))).toMatchObject([
     { id: idOf(1), replacement: idOf(2) },
     { id: idOf(2) },

@@ -4,9 +4,9 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
+import { AmbiguousHistory } from '../../../../src/engines/common/ambiguousHistory.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
 import { previewLatest } from '../../../../src/engines/native/restore/choosePoint.ts';
-import { AmbiguousHistory } from '../../../../src/engines/native/restore/lineage/chooseHistory.ts';
 import { declareProduction } from '../../../../src/engines/native/restore/recordRestore.ts';
 import { listRecords } from '../../../../src/repository/native/lineage/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
@@ -111,6 +111,23 @@ test('an idle old cluster that is stopped after a move does not come back', asyn
   expect(await old.restoreReplacement()).toBe('an');
 });
 
+/** Saves the same addresses for all sites, as a second installation of one chart has them. */
+async function listForInit(...sites: RestoredSite[]) {
+  for (const site of sites) {
+    const config = {
+      cluster: { name: 'test', id: site.configured },
+      metaStore: { kind: 'file', dir: 'meta' },
+      logServers: [{ id: 's1', url: 'http://127.0.0.1:7000', location: 'eu/a/1' }],
+      nodesetSize: 1,
+      minNodesetSize: 1,
+    };
+    await site.open().cluster.snapshots.saveConfig(JSON.stringify(config));
+  }
+  const { repository, clock } = sites[0].world;
+  const clusters = await listClusters(new SetBackups({ repository, clock, writtenBy: 'a test' }));
+  return clusters.map(({ id }) => id).sort();
+}
+
 describe('after a rehearsal without --as-copy, during which production was down', () => {
   async function rehearse(site: RestoredSite) {
     const rehearsal = await site.beside();
@@ -141,23 +158,42 @@ describe('after a rehearsal without --as-copy, during which production was down'
   test('init offers both configurations, until the replacement has run for a week', async () => {
     const { site } = await production();
     const rehearsal = await rehearse(site);
-    const { repository, clock } = site.world;
-    for (const [index, one] of [site, rehearsal].entries()) {
-      const config = {
-        cluster: { name: 'test', id: one.configured },
-        metaStore: { kind: 'file', dir: 'meta' },
-        logServers: [{ id: 's1', url: `http://127.0.0.1:700${index}`, location: 'eu/a/1' }],
-        nodesetSize: 1,
-        minNodesetSize: 1,
-      };
-      await one.open().cluster.snapshots.saveConfig(JSON.stringify(config));
-    }
-    const list = async () =>
-      (await listClusters(new SetBackups({ repository, clock, writtenBy: 'a test' }))).map(({ id }) => id);
-    expect((await list()).sort()).toEqual([site.configured, rehearsal.configured].sort());
-    await clock.sleep(8 * DAY_MS);
+    expect(await listForInit(site, rehearsal)).toEqual([site.configured, rehearsal.configured].sort());
+    await site.world.clock.sleep(8 * DAY_MS);
     await rehearsal.archive('u');
-    expect(await list()).toEqual([rehearsal.configured]);
+    expect(await listForInit(site, rehearsal)).toEqual([rehearsal.configured]);
+  });
+
+  test('a new configuration with the same name is asked too', async () => {
+    const { site } = await production();
+    await rehearse(site);
+    const anew = await site.beside({ id: STAGING.id });
+    await expect(anew.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+    expect(await anew.restore('latest', { from: site.configured })).toBe('ab');
+  });
+
+  test('declaring the rehearsal production does not hide the real one', async () => {
+    const { site } = await production();
+    const rehearsal = await rehearse(site);
+    await site.restore('latest', { from: CLUSTER_ID });
+    await site.archive('c');
+    const real = site.configured;
+    await declareProduction(rehearsal.open().cluster);
+    expect((await assess(site.open().cluster)).findings).toContainEqual(
+      expect.objectContaining({
+        code: 'RESTORED_ELSEWHERE',
+        message: expect.stringContaining('made it a copy'),
+      }),
+    );
+    expect(await listForInit(site, rehearsal)).toEqual([real, rehearsal.configured].sort());
+    const stale = await site.beside({ id: CLUSTER_ID });
+    const { histories } = await stale.plan().catch((error) => error);
+    expect(histories.map((one) => one.clusterId)).toEqual([rehearsal.configured, real]);
+
+    await declareProduction(site.open().cluster);
+    expect(await site.codes()).not.toContain('RESTORED_ELSEWHERE');
+    site.lose();
+    expect(await site.restore()).toBe('abc');
   });
 });
 

@@ -108,8 +108,15 @@ export interface Estate {
   marks: Mark[];
   /** Another cluster has a claim to be production, so a restore may ask the operator. */
   isContested: boolean;
-  /** The current restore has the configuration of a former production, so it may ask too. */
+  /** The clusters that have counted as production by mistake, until a declaration or a restore corrected that. */
+  readonly rivals: Deployment[];
+  /** The current restore has a new configuration or that of a former production, so it may ask too. */
   isConfigOutdated?: boolean;
+}
+
+/** Whether each of these clusters has been production, or has counted as such. A proper copy never has. */
+export function haveClaims({ production, former, rivals }: Estate, ids: readonly string[]): boolean {
+  return ids.every((id) => [production, ...former, ...rivals].some(({ site }) => site.clusterId === id));
 }
 
 export interface Mark {

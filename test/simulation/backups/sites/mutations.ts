@@ -58,7 +58,11 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'else if (candidate !== undefined)',
     'else if (candidate === id)',
   ),
-  mutation('a replaced cluster reports nothing', 'replacement ? [reportReplacement(replacement)] : []', '[]'),
+  mutation(
+    'a replaced cluster reports nothing',
+    'if (replacement) return [reportReplacement(replacement)];',
+    '',
+  ),
   mutation(
     'a restore with read-only access is never recorded',
     "await ignorePortError(publish, 'denied');",

@@ -11,7 +11,7 @@ import { requireEntries } from '../oracle.ts';
 import { acknowledgedBefore, includes, readAll } from '../record.ts';
 import { Site } from '../site.ts';
 import type { Estate, Mark } from './deployment.ts';
-import { Deployment } from './deployment.ts';
+import { Deployment, haveClaims } from './deployment.ts';
 
 export interface Request {
   /** Undefined stands for `latest`. */
@@ -45,7 +45,9 @@ export async function restore(
 ): Promise<Deployment> {
   const { world } = estate;
   const { rng, scheduler } = world;
-  estate.isConfigOutdated = estate.former.some(({ site }) => site.clusterId === destination.clusterId);
+  estate.isConfigOutdated =
+    destination.clusterId === undefined ||
+    estate.former.some(({ site }) => site.clusterId === destination.clusterId);
   let site = emptySite(estate, destination);
   site.isReadOnly = rng.chance(0.1);
   let wanted = request.mark === undefined ? 'latest' : formatTime(request.mark.at);
@@ -140,9 +142,10 @@ async function runRestore(estate: Estate, site: Site, wanted: string, options, g
     if (error.context?.histories === undefined) throw error;
     const from = production.site.clusterId;
     world.note('history chosen');
-    world.require('a copy never affects production', isContested || isConfigOutdated, error.message);
-    const isOffered = error.context.histories.some((one) => one.clusterId === from);
-    world.require('production is among the choices', isOffered, error.message);
+    const ids = error.context.histories.map((one) => one.clusterId);
+    const mayAsk = isContested || (isConfigOutdated && haveClaims(estate, ids));
+    world.require('a copy never affects production', mayAsk, error.message);
+    world.require('production is among the choices', ids.includes(from), error.message);
     return await restoreTo(site, wanted, { asCopy, abandon, from }, process);
   }
 }

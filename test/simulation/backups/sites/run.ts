@@ -14,7 +14,7 @@ import { backUp, rebuild } from '../commands.ts';
 import { Site } from '../site.ts';
 import type { BackupWorld } from '../world.ts';
 import type { Estate, Mark } from './deployment.ts';
-import { Deployment } from './deployment.ts';
+import { Deployment, haveClaims } from './deployment.ts';
 import type { Destination, Request } from './restore.ts';
 import { restore, restoreWithLostState } from './restore.ts';
 
@@ -29,7 +29,15 @@ export async function runSites(world: BackupWorld): Promise<void> {
   site.name = NAME;
   await site.createLogs();
   const production = new Deployment(site);
-  const estate: Estate = { world, bucket, production, former: [], marks: [], isContested: false };
+  const estate: Estate = {
+    world,
+    bucket,
+    production,
+    former: [],
+    rivals: [],
+    marks: [],
+    isContested: false,
+  };
   await work(estate);
   const events =
     SEQUENCES[world.seed % 20] ??
@@ -67,13 +75,14 @@ async function pickConfiguration(estate: Estate): Promise<Destination> {
 }
 
 /** `init --from-repository`. An earlier configuration of production is good enough, because a restore offers its replacement. */
-async function recoverConfiguration({ world, bucket, production, former, isContested }: Estate) {
+async function recoverConfiguration(estate: Estate) {
+  const { world, bucket, production, former, isContested } = estate;
   const { clock } = world.process('init');
   const found = await listClusters(new SetBackups({ repository: bucket.open(), clock, writtenBy: 'init' }));
   const ids = found.map(({ id }) => id);
   world.require(
     'a copy never affects production',
-    ids.length === 1 || isContested,
+    isContested || haveClaims(estate, ids),
     `init offers: ${found.map(({ description }) => description).join(' ')}`,
   );
   const id = [production, ...former.toReversed()]
@@ -172,6 +181,7 @@ const rehearseWithoutSayingSo: Event = async (estate) => {
     return world.note('rehearsal left uncorrected');
   }
   await declareProduction(production.site.open());
+  estate.rivals.push(rehearsal);
   world.require(
     'a rehearsal can be corrected',
     !(await reportsReplacement(production)),
@@ -180,7 +190,7 @@ const rehearseWithoutSayingSo: Event = async (estate) => {
   world.note('rehearsal corrected');
 };
 
-/** Production never gets to report this rehearsal. Only its own configuration shows that it was not replaced. */
+/** Production never gets to report this rehearsal, so the restore must ask, whichever configuration it has. */
 const rehearseWhileDown: Event = async (estate) => {
   const { world, production } = estate;
   production.destroy();
@@ -190,7 +200,7 @@ const rehearseWhileDown: Event = async (estate) => {
   await rehearsal.work();
   rehearsal.destroy();
   estate.isContested = true;
-  await takeOver(estate, await restore(estate, production.site, {}));
+  await takeOver(estate, await restore(estate, await pickConfiguration(estate), {}));
 };
 
 /** The follower returns after an outage that was longer than the retention. The operator needs a time in the outage. */
@@ -239,6 +249,7 @@ const provisionAgain: Event = async (estate) => {
     `${findings.map(({ code }) => code)}`,
   );
   provisioned.destroy();
+  estate.rivals.push(provisioned);
   const wasContested = estate.isContested;
   estate.isContested ||= !hasOldId;
   const restored = await restore(estate, site, { mark: pickMark(estate) });

@@ -1,6 +1,7 @@
 import type { Options } from '../../../../cli/options.ts';
 import { canReplaceValues } from '../../../../config/fingerprint.ts';
 import { digestOf } from '../../../../core/canonical.ts';
+import { omitUndefined } from '../../../../core/compare.ts';
 import type { ExitCode } from '../../../../core/errorCatalogue.ts';
 import { listRequired } from '../../../../core/restate/application/applicationSettings.ts';
 import { NO_PRODUCERS } from '../../../../core/restate/application/producers.ts';
@@ -10,7 +11,7 @@ import type { RestateConnection } from '../../../../engines/restate/connection.t
 import { requireBackups } from '../../../../engines/restate/connection.ts';
 import { findReplayedEdits } from '../../../../engines/restate/history/replayedEdits.ts';
 import { listOwnLineage } from '../../../../engines/restate/moments/lineage/findBranch.ts';
-import { findOtherCandidates } from '../../../../engines/restate/moments/lineage/replacement.ts';
+import { chooseHistory } from '../../../../engines/restate/moments/lineage/replacement.ts';
 import { type Selected, selectMoment, useMoment } from '../../../../engines/restate/moments/select.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { type CopyRequest, resolveMapping } from '../../../../engines/restate/restore/copyMapping.ts';
@@ -27,6 +28,7 @@ import { describeUnread } from '../../../../engines/restate/restore/unread.ts';
 import { listUsedAddresses } from '../../../../engines/restate/restore/usedAddresses.ts';
 import { finishPlan } from '../../../../plans/flow.ts';
 import type { App } from '../../../shared/app.ts';
+import { withChosenHistory } from '../../../shared/selectHistory.ts';
 import type { RepositoryJob } from '../../job.ts';
 import { describeSearch } from './checks.ts';
 import { RestoreTimer } from './measure.ts';
@@ -36,16 +38,25 @@ import { continueRestore, findUnfinishedRestore } from './unfinished.ts';
 /** `restore --to` for Restate, onto empty nodes. */
 export async function restoreFromRepository(
   app: App,
-  { connection, current, wanted, copy: copyRequest }: RepositoryJob,
+  { connection, from, wanted, copy: copyRequest }: RepositoryJob,
   options: Options<'restore'>,
 ): Promise<ExitCode> {
   const timer = new RestoreTimer(connection);
   const nearestProven = options.flag('nearestProven');
   // `wanted` would not do, because a relative time was made absolute in it.
-  const requestDigest = digestOf({ to: options.required('to'), nearestProven, copy: copyRequest ?? null });
+  const requestDigest = digestOf({
+    to: options.required('to'),
+    nearestProven,
+    copy: copyRequest ?? null,
+    ...omitUndefined({ from }),
+  });
   const isSaving = options.text('planOut') !== undefined;
   const unfinished = isSaving ? undefined : await findUnfinishedRestore(app, connection, requestDigest);
   if (unfinished !== undefined) return await continueRestore(app, connection, unfinished, options);
+  const chosen = await withChosenHistory(app, from, (one) =>
+    chooseHistory(connection, { wanted, from: one }),
+  );
+  const { current, otherCandidates } = chosen.result;
   const watching = new AbortController();
   // The watch takes longer than the rest of the planning, so it starts first.
   const since = copyRequest ? undefined : findQuietArchives(connection, watching.signal);
@@ -96,7 +107,7 @@ export async function restoreFromRepository(
       sourceName: old.nodes?.clusterName,
       copy,
       life,
-      otherCandidates: copy ? [] : await findOtherCandidates(connection),
+      otherCandidates: copy ? [] : otherCandidates,
       unread: await describeUnread(
         connection,
         String(current.fingerprint ?? cluster.id),
@@ -114,7 +125,12 @@ export async function restoreFromRepository(
       readOnlyConfig: (await canReplaceValues(connection.config.file)) ? undefined : connection.config.file,
       acceptUnproven: options.texts('acceptUnproven').length > 0,
     });
-    return await finishPlan(app, connection, { plan, kind: timer.endPlanning(restoreClusterKind) }, options);
+    return await finishPlan(
+      chosen.app,
+      connection,
+      { plan, kind: timer.endPlanning(restoreClusterKind) },
+      options,
+    );
   };
   try {
     // A plan that is only shown or is saved for later must have been checked completely.

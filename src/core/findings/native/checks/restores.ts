@@ -32,6 +32,17 @@ export function reportReplacement(restore: Parameters<typeof describeReplacement
   return { code: 'RESTORED_ELSEWHERE', message: describeReplacement(restore), next: null };
 }
 
+/** It is only a warning, because it is the intended state of a rehearsal. */
+export const DEMOTED: Finding = {
+  code: 'RESTORED_ELSEWHERE',
+  severity: 'warning',
+  message:
+    'This cluster was restored as a replacement, but `backup --as-production` on another cluster has made it a copy. ' +
+    "That cluster's backups now count as production's. " +
+    'If your applications use THIS cluster, stop the other one, and run `vlog-dr backup --as-production` with this configuration.',
+  next: null,
+};
+
 /**
  * Reports each log that `restore --as` has not opened yet, instead of its lost register. Its only loglet is a
  * restored one whose id was derived from another name.

@@ -1,4 +1,4 @@
-import { DrError, ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
+import { type DrError, ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
 import type { ClusterId } from '../../../../core/ids.ts';
 import type {
   Destination,
@@ -11,7 +11,7 @@ import {
   listToMeasure,
   listWithBackups,
   listWithSameName,
-  withConfigured,
+  withDoubted,
 } from '../../../../core/native/lineage/history.ts';
 import { listOf } from '../../../../core/text.ts';
 import { findFirstBackupTime } from '../../../../repository/identity.ts';
@@ -24,7 +24,12 @@ import { withSavedListings } from '../../../../repository/native/savedListings.t
 import type { Repository } from '../../../../repository/repository.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { isFingerprint } from '../../../../repository/retentionPolicy.ts';
-import { ClusterHistories, type DescribedCluster } from './clusterHistories.ts';
+import {
+  AmbiguousHistory,
+  describeAmbiguity,
+  describeUnknownHistory,
+} from '../../../common/ambiguousHistory.ts';
+import { ClusterHistories } from './clusterHistories.ts';
 
 /** Makes the observation from which `core/native/lineage/history.ts` chooses, and asks the operator if it leaves a choice. */
 
@@ -61,8 +66,10 @@ export async function observeHistories(
     await (connected.length === 0 || connected.includes(id) ? observe() : ignorePortError(observe, 'denied'));
   }
   const declared: ClusterId[] = [];
-  for (const clusterId of listed ?? own.flatMap((id) => lineage.listAllReplacements(id)))
-    if (await isDeclared({ repository, clusterId })) declared.push(clusterId);
+  const mayCount = connected.length === 0 ? restored : own.flatMap((id) => lineage.listAllReplacements(id));
+  for (const clusterId of mayCount)
+    if (await ignorePortError(() => isDeclared({ repository, clusterId }), 'denied'))
+      declared.push(clusterId);
   const observed = { reader, destination, lineage, clusters, declared };
   const toMeasure = listToMeasure(observed);
   for (const [id, cluster] of clusters)
@@ -99,34 +106,17 @@ async function observeCuts(
 export async function listOffered(histories: Histories, isPointNamed = false): Promise<ClusterId[]> {
   const { from } = histories.destination;
   if (from === undefined)
-    return isPointNamed ? chooseHistory(histories) : withConfigured(histories, chooseHistory(histories));
+    return isPointNamed ? chooseHistory(histories) : withDoubted(histories, chooseHistory(histories));
   // Until its first moment, a copy stands for the one from which it was restored.
   const restored = histories.lineage.listRestores().filter(({ isFinished }) => isFinished);
   const all = [...new Set([...listWithBackups(histories), ...restored.map(({ clusterId }) => clusterId)])];
   const named = all.filter((id) => from !== '' && id.startsWith(from.toLowerCase()));
   if (named.length === 1) return named;
-  const problem = `--from takes the id of one cluster in ${histories.reader.points.repository.url}, not ${JSON.stringify(from)}.`;
+  const problem = describeUnknownHistory(histories.reader.points.repository.url, from);
   throw new AmbiguousHistory(problem, await histories.reader.describeAll(all));
 }
 
-/** The operator must choose between the histories of several clusters. */
-export class AmbiguousHistory extends DrError {
-  readonly histories: readonly DescribedCluster[];
-
-  constructor(problem: string, histories: readonly DescribedCluster[]) {
-    const lines = histories.map(({ clusterId, description }) => `\n  --from ${clusterId}: ${description}`);
-    super('E_USAGE', {
-      message: `${problem}${lines.join('')}`,
-      hint:
-        'Repeat the command with the --from option of the history that your applications were using. ' +
-        'For a rehearsal or a staging copy, also pass --as-copy.',
-      context: { histories },
-    });
-    this.histories = histories;
-  }
-}
-
 export async function ambiguous({ reader }: Histories, wanted: string, ids: ClusterId[]): Promise<DrError> {
-  const problem = `Several clusters in ${reader.points.repository.url} may hold the history that you mean, so ${wanted} is ambiguous.`;
+  const problem = describeAmbiguity(reader.points.repository.url, wanted);
   return new AmbiguousHistory(problem, await reader.describeAll(ids));
 }

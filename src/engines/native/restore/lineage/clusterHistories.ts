@@ -22,17 +22,11 @@ import { loggedIds } from '../../../../repository/native/snapshots/read.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
 import { TaskPool, toArray } from '../../../../system/concurrency.ts';
+import type { DescribedCluster } from '../../../common/ambiguousHistory.ts';
 import { searchCuts } from '../cuts.ts';
 import { inferRestore } from './earlierOrigins.ts';
 
 export type ClassifiedOrigin = Origin & Restore;
-
-/** A cluster as an operator can recognize it. */
-export interface DescribedCluster {
-  readonly clusterId: ClusterId;
-  readonly name: string;
-  readonly description: string;
-}
 
 /** Reads how the native clusters of a repository descend from each other, and each name and measure only once. */
 export class ClusterHistories {
@@ -102,11 +96,11 @@ export class ClusterHistories {
     return lineage.filterCandidates(clusters, new Map(progress.map((one) => [one.clusterId, one])));
   }
 
-  async describeAll(clusters: readonly ClusterId[]): Promise<DescribedCluster[]> {
+  async describeAll(clusters: readonly ClusterId[]): Promise<DescribedCluster<ClusterId>[]> {
     return await TaskPool.each(clusters, 1, (id) => this.describe(id));
   }
 
-  async describe(clusterId: ClusterId): Promise<DescribedCluster> {
+  async describe(clusterId: ClusterId): Promise<DescribedCluster<ClusterId>> {
     const name = (await this.findName(clusterId)) ?? 'a cluster of unknown name';
     const { lastAt, entries } = await this.measure(clusterId);
     const restore = this.lineage.findRestore(clusterId);
@@ -119,6 +113,7 @@ export class ClusterHistories {
         : `${name}, restored at ${momentText(restore.restoredAt)} from cluster ${restore.source}, ` +
             `as of ${momentText(restore.point.at)}.`,
       restore?.isFinished === false && 'That restore was not finished.',
+      restore?.isDemoted && 'It was a replacement until `backup --as-production` ran on another cluster.',
       this.lineage.isCopy(clusterId) &&
         (this.lineage.listConnected(clusterId).every((id) => this.#origins.get(id)?.intent)
           ? 'It is a copy.'

@@ -1,12 +1,13 @@
+import type { ClusterId } from '../../../../core/ids.ts';
 import { isNewCluster, listLostWithSameName } from '../../../../core/native/lineage/history.ts';
 import { clustersIn, findFirstBackupTime } from '../../../../repository/identity.ts';
 import { unlessSigned } from '../../../../repository/signed/keyless.ts';
+import type { DescribedCluster } from '../../../common/ambiguousHistory.ts';
 import type { Cluster } from '../../cluster.ts';
 import { observeHistories } from './chooseHistory.ts';
-import type { DescribedCluster } from './clusterHistories.ts';
 
 /** Describes the clusters that a running one may have been meant to continue. Throws `PortError`. */
-export async function describeLostWithSameName(cluster: Cluster): Promise<DescribedCluster[]> {
+export async function describeLostWithSameName(cluster: Cluster): Promise<DescribedCluster<ClusterId>[]> {
   const { archive, clock, clusterId, name } = cluster;
   const now = clock.now();
   // This first test spares an established cluster the listing of the whole repository.

@@ -1,13 +1,20 @@
-import { type DrError, refusal } from '../../../../core/errors.ts';
+import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
+import { listOf } from '../../../../core/text.ts';
 import { describeCluster, findLineage, type Lineage } from '../../../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
+import { TaskPool } from '../../../../system/concurrency.ts';
+import {
+  AmbiguousHistory,
+  describeAmbiguity,
+  describeUnknownHistory,
+} from '../../../common/ambiguousHistory.ts';
 import { type RestateConnection, requireBackups } from '../../connection.ts';
 import { orUnreadable } from '../../observe/backedUp.ts';
 import { cachedNodes } from '../../observe/identity.ts';
 
 /**
  * A configuration keeps naming a cluster after a restore or a promotion elsewhere has replaced it. Commands
- * that read backups follow the replacement, and commands that act on the replaced cluster itself refuse.
+ * that read backups follow the replacement, a restore asks, and commands that act on the replaced cluster refuse.
  */
 
 /** Returns `undefined` without a repository or a configured fingerprint. */
@@ -18,25 +25,42 @@ async function readLineage(connection: RestateConnection): Promise<Lineage | und
   if (lineage.current === fingerprint || lineage.isPromoted) return lineage;
   // The operator may have returned to the old nodes, or the restore made a copy since their last backup.
   const isRunning = (await cluster.observe()).some((node) => cachedNodes(node)?.fingerprint === fingerprint);
-  return isRunning ? { ...lineage, current: fingerprint } : lineage;
+  return isRunning ? { ...lineage, current: fingerprint, inDoubt: [] } : lineage;
 }
 
-/** Returns the connection as if its configuration named the current cluster. */
-export async function followReplacements(connection: RestateConnection): Promise<RestateConnection> {
-  const { config, reporter } = connection;
+function withFingerprint(connection: RestateConnection, fingerprint: bigint): RestateConnection {
+  const { config } = connection;
+  return { ...connection, fingerprint, config: { ...config, cluster: { ...config.cluster, fingerprint } } };
+}
+
+/** Returns the connection as if its configuration named the current cluster. Prints nothing. */
+export async function findCurrent(connection: RestateConnection): Promise<RestateConnection> {
   const lineage = await readLineage(connection);
-  if (lineage === undefined) return connection;
-  const { current: fingerprint, withLaterData, otherCandidates } = lineage;
+  return lineage === undefined ? connection : withFingerprint(connection, lineage.current);
+}
+
+/** The same, for a command that only reads the backups. It says whose backups those are. */
+export async function followReplacements(connection: RestateConnection): Promise<RestateConnection> {
+  const lineage = await readLineage(connection);
+  return lineage === undefined ? connection : await follow(connection, lineage);
+}
+
+async function follow(connection: RestateConnection, lineage: Lineage): Promise<RestateConnection> {
+  const { reporter } = connection;
+  const { current, withLaterData, otherCandidates, inDoubt } = lineage;
   const { backups } = requireBackups(connection);
   for (const other of new Set([...withLaterData, ...otherCandidates]))
-    reporter.warn(await describeCandidates(backups, fingerprint, other));
-  if (fingerprint === connection.fingerprint) return connection;
+    reporter.warn(await describeCandidates(backups, current, other));
+  if (current === connection.fingerprint) return connection;
   reporter.warn(
-    `${describeReplacement(connection, fingerprint)} ` +
-      `Using the backups of cluster ${await describeCluster(backups, fingerprint)}. ` +
-      'If that cluster was only a rehearsal, choose a time before it began; `vlog-dr backups list` shows them.',
+    listOf(
+      describeReplacement(connection, current),
+      `Using the backups of cluster ${await describeCluster(backups, current)}.`,
+      inDoubt.length > 0 &&
+        'If that cluster was only a rehearsal, choose a time before it began; `vlog-dr backups list` shows them.',
+    ).join(' '),
   );
-  return { ...connection, fingerprint, config: { ...config, cluster: { ...config.cluster, fingerprint } } };
+  return withFingerprint(connection, current);
 }
 
 /** A cluster whose history a restore would leave out, although it may be production. */
@@ -45,16 +69,49 @@ export interface OtherCandidate {
   readonly problem: string;
 }
 
-export async function findOtherCandidates(connection: RestateConnection): Promise<OtherCandidate[]> {
-  const { backups, fingerprint } = connection;
-  if (backups === undefined || fingerprint === undefined) return [];
-  const { current, otherCandidates } = await findLineage(backups, fingerprint);
-  return await Promise.all(
-    otherCandidates.map(async (one) => ({
+/** The history that a restore continues. */
+export interface ChosenHistory {
+  /** The connection, as if its configuration named the cluster with that history. */
+  readonly current: RestateConnection;
+  readonly otherCandidates: readonly OtherCandidate[];
+}
+
+/**
+ * `from` is the fingerprint that the operator has chosen. Without it, this throws `AmbiguousHistory` if a replacement may
+ * have been a rehearsal. Even a time before that one began needs the choice, because the restore records whom it replaces.
+ */
+export async function chooseHistory(
+  connection: RestateConnection,
+  { wanted, from }: { readonly wanted: string; readonly from: string | undefined },
+): Promise<ChosenHistory> {
+  const { backups } = requireBackups(connection);
+  const lineage = await readLineage(connection);
+  if (lineage === undefined) {
+    if (from === undefined) return { current: connection, otherCandidates: [] };
+    throw usageError(`--from ${from} needs \`cluster.fingerprint\` in the configuration.`);
+  }
+  const { current, inDoubt, otherCandidates: others } = lineage;
+  const choices = [...inDoubt, current, ...others];
+  const chosen = choices.find((one) => String(one) === from);
+  if (chosen !== undefined) return { current: withFingerprint(connection, chosen), otherCandidates: [] };
+  if (from !== undefined || inDoubt.length > 0) {
+    const { url } = backups.repository;
+    throw new AmbiguousHistory(
+      from === undefined ? describeAmbiguity(url, wanted) : describeUnknownHistory(url, from),
+      await TaskPool.each(choices, 1, async (one) => ({
+        clusterId: String(one),
+        name: String(one),
+        description: `Cluster ${await describeCluster(backups, one)}.`,
+      })),
+    );
+  }
+  return {
+    current: await follow(connection, lineage),
+    otherCandidates: await TaskPool.each(others, 1, async (one) => ({
       fingerprint: String(one),
       problem: await describeCandidates(backups, current, one),
     })),
-  );
+  };
 }
 
 async function describeCandidates(backups: SetBackups, used: bigint, other: bigint): Promise<string> {
@@ -90,8 +147,8 @@ function clusterReplaced(connection: RestateConnection, replacement: bigint): Dr
   return refusal('E_WRONG_CLUSTER', {
     message: describeReplacement(connection, replacement),
     hint:
-      `Use the configuration of cluster ${replacement}. If this one lists its nodes, set ` +
-      `\`cluster.fingerprint\` to "${replacement}". If that cluster is lost, start empty nodes and run ` +
+      `If cluster ${replacement} is production, use its configuration. If this one lists its nodes, set ` +
+      `\`cluster.fingerprint\` to "${replacement}". If that cluster is lost, or was a rehearsal, start empty nodes and run ` +
       '`vlog-dr restore --to latest --from repository`.',
     context: { successor: String(replacement) },
   });
