@@ -57,7 +57,7 @@ export function withDoubted(observed: HistoryObservation, offered: readonly Clus
   const configured = findConfigured(observed);
   const own = lineage.withReplacements(listOf(configured));
   const unsettled = offered.filter(
-    (id) => id !== destination.clusterId && (configured === undefined || own.includes(id)),
+    (id) => configured === undefined || (id !== configured && own.includes(id)),
   );
   const replaced = listReplacedInDoubt(observed, offered, (id, earlier) =>
     configured === undefined
