@@ -2,14 +2,14 @@ import type { Span } from '../../../core/archive.ts';
 import { ascending, largest, least, omitUndefined } from '../../../core/compare.ts';
 import type { FoundProducers, ProducedEvent, Producer } from '../../../core/restate/application/producers.ts';
 import { OffsetLedger, type Subscription } from '../../../core/restate/application/subscriptions.ts';
-import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
+import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { decodeProducedEvent, formatProducerId } from '../format/producers.ts';
 import { computeProducerId } from '../format/subscriptions.ts';
 import { toMilliseconds } from '../moments/scan.ts';
 import { SnapshotDamage } from '../moments/source.ts';
 import { type Ends, type Records, readSpan, WINDOW } from './kafkaOffsets.ts';
-import type { LaterRecords } from './laterRecords.ts';
+import { holdsAll, type LaterRecords } from './laterRecords.ts';
 import { readSnapshotOffsets } from './snapshotOffsets.ts';
 
 const LOGS_AT_A_TIME = 4;
@@ -34,7 +34,7 @@ export async function findProducers(
   const logs = cut.logs.map(({ logId: id, end }) => {
     const logId = Number(id);
     const inBase = 'base' in records ? records.base.logs.find((one) => one.logId === logId) : undefined;
-    return { logId, end, from: inBase?.from ?? largest(1n, end - WINDOW) };
+    return { logId, end, inBase, from: inBase?.from ?? largest(1n, end - WINDOW) };
   });
   const scan = new EventScan(records, cut.at);
   const stored = 'base' in records ? await readSnapshotOffsets(records) : undefined;
@@ -47,9 +47,11 @@ export async function findProducers(
   for (const subscription of subscriptions)
     for (let partition = 0; partition < TOPIC_PARTITIONS && ids.size > 0; partition += 1)
       ids.delete(formatProducerId(await computeProducerId(subscription, partition)));
-  const isReadFromStart = ({ logId, from }: (typeof logs)[number]): boolean =>
-    from === 1n && records.archive !== undefined && findExtent(records.archive.history, logId)?.from === 1n;
-  const isComplete = scan.isIntact && later.isIntact && (stored?.isComplete ?? logs.every(isReadFromStart));
+  const histories = records.archive === undefined ? [] : [records.archive.history];
+  const isCoveredUpToCut = ({ logId, inBase, from, end }: (typeof logs)[number]): boolean =>
+    (inBase !== undefined || from === 1n) && holdsAll(histories, inBase, { logId, from, to: end });
+  const isComplete =
+    scan.isIntact && later.isComplete && stored?.isComplete !== false && logs.every(isCoveredUpToCut);
   // The records before the snapshots name the producers, and show which events were in flight.
   if (ids.size > 0)
     await TaskPool.each(logs, LOGS_AT_A_TIME, (log) =>
@@ -66,6 +68,14 @@ export async function findProducers(
     isComplete,
     hasIngestionApi: true,
   };
+}
+
+/** Whether the later backups prove that no client of the ingestion API has sent an event since their cut. */
+export async function showsNoProducer(later: LaterRecords): Promise<boolean> {
+  if (!later.isComplete) return false;
+  const scan = new EventScan({ archive: undefined }, 0);
+  const ids = [...(await scan.identifyIn(later)), ...scan.producers.keys()];
+  return scan.isIntact && ids.every((id) => scan.producers.get(id)?.subscription !== undefined);
 }
 
 class EventScan {

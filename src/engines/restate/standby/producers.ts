@@ -10,8 +10,8 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { decodeNodes } from '../format/decode.ts';
 import { decodeProducedEvent } from '../format/producers.ts';
 import type { Records } from '../restore/kafkaOffsets.ts';
-import { openLaterRecords } from '../restore/laterRecords.ts';
-import { findProducers } from '../restore/producers.ts';
+import { type LaterRecords, openLaterRecords } from '../restore/laterRecords.ts';
+import { findProducers, showsNoProducer } from '../restore/producers.ts';
 import { raise } from '../restore/registers.ts';
 import type { Standby } from './context.ts';
 import { readRegister } from './state.ts';
@@ -19,7 +19,7 @@ import { findSubscriptions } from './subscriptions.ts';
 
 /**
  * Records whether production has had clients of the ingestion API up to the standby's cut. It spares a failover
- * the search for them if there are none, and warns of them if the repository is lost. The answer is the
+ * the search before that cut if there are none, and warns of them if the repository is lost. The answer is the
  * register's version, so that it can only change from `none` to `some`.
  */
 const PRODUCERS = 'vlog_dr_standby_producers';
@@ -60,9 +60,12 @@ export async function findFailoverProducers(
   // A standby is seeded only on nodes that are as new as production, and receives no record of a newer release.
   const { nodes } = await readRegister(context.cluster, NODES, decodeNodes);
   const hasApi = hasIngestionApi({ versions: nodes.flatMap(({ version }) => version ?? []) });
-  if (noted === VERSIONS.none) return { ...NO_PRODUCERS, hasIngestionApi: hasApi };
+  const none = { ...NO_PRODUCERS, hasIngestionApi: hasApi };
+  if (noted === VERSIONS.none && !(hasApi && readsArchive)) return none;
   let found: FoundProducers = { producers: [], isComplete: false };
   try {
+    // The standby has seen nothing of the backups that follow a gap or a rollback.
+    if (noted === VERSIONS.none && (await showsNoProducer(await openLater(context, failover)))) return none;
     if (readsArchive) found = await search(context, failover);
   } catch (error) {
     if (!isFailure(error)) throw error;
@@ -77,12 +80,15 @@ async function search(
 ): Promise<FoundProducers> {
   const records = await openRecords(context, state.source, state.cut);
   const subscriptions = await findSubscriptions(context, state, false);
-  const later = await openLaterRecords(
-    context.backups,
-    { source: BigInt(state.source.fingerprint) },
-    state.cut,
-  );
+  const later = await openLater(context, state);
   return await findProducers(records, state.cut, listKnownSubscriptions(subscriptions), later);
+}
+
+function openLater(
+  { backups }: Standby,
+  { source, cut }: Pick<StandbyState, 'source' | 'cut'>,
+): Promise<LaterRecords> {
+  return openLaterRecords(backups, { source: BigInt(source.fingerprint) }, cut);
 }
 
 /** Opens the archive, with the newest base that precedes the cut. */

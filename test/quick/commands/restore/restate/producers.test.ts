@@ -1,13 +1,17 @@
 import { expect, test } from 'vitest';
 import { planRestoreCluster } from '../../../../../src/commands/restore/restate/repository/plan.ts';
 import type { FoundProducers } from '../../../../../src/core/restate/application/producers.ts';
+import { NODES } from '../../../../../src/core/restate/values.ts';
 import { encodeMessage, lengthPrefixed } from '../../../../../src/engines/restate/format/bilrost.ts';
+import { encodeNodes } from '../../../../../src/engines/restate/format/encode.ts';
 import { CODEC } from '../../../../../src/engines/restate/format/envelope.ts';
 import { WINDOW } from '../../../../../src/engines/restate/restore/kafkaOffsets.ts';
 import { openLaterRecords } from '../../../../../src/engines/restate/restore/laterRecords.ts';
 import { findProducers } from '../../../../../src/engines/restate/restore/producers.ts';
+import { findFailoverProducers } from '../../../../../src/engines/restate/standby/producers.ts';
 import { writeOrigin } from '../../../../../src/repository/restate/bases/origins.ts';
 import { encodeRun } from '../../../../../src/repository/restate/records/runs.ts';
+import { node } from '../../../../support/restate/evidence.ts';
 import { SampleArchive } from '../../../../support/restate/sampleArchive.ts';
 import { emptyHistory, sampleRecord, sampleRecords } from '../../../../support/restateRecords.ts';
 
@@ -67,6 +71,102 @@ test('the search is complete only if the snapshots of the newest base can be rea
   // The files of a sample base are not valid tables.
   await setup.addBase(9);
   expect(await search(setup)).toMatchObject({ producers: [], isComplete: false });
+});
+
+/** Begins a history that holds no record of log 0 yet, and whose first record will be `from`. */
+async function beginAt({ archive }: SampleArchive, number: number, from: bigint, start = {}) {
+  const empty = emptyHistory(number, (number - 1) * 100);
+  const logs = [{ logId: 0, from, next: from }];
+  await archive.begin({ ...empty, start: { ...empty.start, ...start }, logs }, 'a');
+}
+
+/** Adds a base whose snapshot of log 0 is readable and lists no producer. */
+async function addEmptyBase({ bases }: SampleArchive, at: number, from: bigint, end = from) {
+  const snapshot = { id: 's', lsn: from - 1n, metadata: '', files: [] };
+  await bases.write({
+    schemaVersion: 1,
+    kind: 'restate-base',
+    id: String(at).padStart(26, '0'),
+    at,
+    cluster: { name: 'lab', fingerprint: String(bases.fingerprint) },
+    logs: [{ logId: 0, from, settled: end, end, snapshot }],
+    registers: {},
+    writtenBy: 'test',
+  });
+}
+
+test('a gap after the cut makes the search incomplete until a later base covers it', async () => {
+  const setup = new SampleArchive();
+  await addHistory(setup, 1, 10n);
+  await beginAt(setup, 2, 11n);
+  expect((await search(setup)).isComplete).toBe(true);
+  await addEmptyBase(setup, 150, 11n);
+  await beginAt(setup, 3, 30n);
+  expect((await search(setup)).isComplete).toBe(false);
+  await addEmptyBase(setup, 250, 20n, 30n);
+  expect((await search(setup)).isComplete).toBe(false);
+  await addEmptyBase(setup, 260, 30n);
+  expect((await search(setup)).isComplete).toBe(true);
+});
+
+test('the search is incomplete if the archive lacks the records after the newest snapshots', async () => {
+  const setup = new SampleArchive();
+  await addHistory(setup, 1, 10n);
+  await addEmptyBase(setup, 60, 20n, 30n);
+  expect((await search(setup)).isComplete).toBe(false);
+});
+
+test('the search is incomplete if the archive ends before the cut', async () => {
+  const setup = new SampleArchive();
+  await addHistory(setup, 1, 3n);
+  expect((await search(setup)).isComplete).toBe(false);
+  await addEmptyBase(setup, 60, 20n);
+  expect((await search(setup)).isComplete).toBe(false);
+});
+
+test('a gap in a cluster that has replaced the restored one makes the search incomplete', async () => {
+  const setup = new SampleArchive();
+  await addHistory(setup, 1, 10n);
+  const source = { fingerprint: '7', at: 8 };
+  await writeOrigin(setup.repository, { fingerprint: '8', replaces: '7', source, restoredAt: 60 });
+  await beginAt(new SampleArchive(setup.repository, 8n), 1, 30n);
+  expect((await search(setup, 8n)).isComplete).toBe(false);
+});
+
+test('the backups before a rollback and those after it do not stand for each other', async () => {
+  const setup = new SampleArchive();
+  await addHistory(setup, 1, WINDOW + 10n, true);
+  await beginAt(setup, 2, 8n, { reason: 'diverged', rolledBack: [0] });
+  expect((await search(setup)).isComplete).toBe(false);
+  await addEmptyBase(setup, 150, 8n);
+  expect(await search(setup)).toMatchObject({ producers: [{ id: PRODUCER }], isComplete: true });
+});
+
+test('a failover searches the backups beyond the standby, even if the standby has seen no producer', async () => {
+  const setup = new SampleArchive();
+  await addHistory(setup, 1, 10n);
+  const noted = { version: 1, bytes: Buffer.from('none') };
+  const encoded = encodeNodes(
+    { version: 1, clusterName: 'lab', fingerprint: 7n, features: [], nodes: [node(1)] },
+    1n,
+  );
+  const nodes = Buffer.from(
+    Buffer.from(encoded).toString().replace('"binary_version":null', '"binary_version":"1.8.1"'),
+  );
+  const stored = new Map([
+    [NODES, { version: 1, bytes: nodes }],
+    ['vlog_dr_standby_producers', noted],
+  ]);
+  const registers = { get: async (key: string) => stored.get(key), readAll: async () => stored };
+  const standby = { backups: setup.sets(), cluster: { registers } };
+  const failover = {
+    source: { fingerprint: '7', history: 1, base: { id: '' } },
+    cut: CUT,
+    hasNewEvents: false,
+  };
+  expect((await findFailoverProducers(standby, failover, true)).isComplete).toBe(true);
+  await beginAt(setup, 2, 30n);
+  expect((await findFailoverProducers(standby, failover, true)).isComplete).toBe(false);
 });
 
 function plan(ingestion: FoundProducers) {
