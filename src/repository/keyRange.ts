@@ -4,6 +4,15 @@ export interface KeyRange {
   readonly before?: string | undefined;
 }
 
+export interface ListOptions extends KeyRange {
+  /**
+   * Receives the sizes of the listed objects, without further requests. An object has several possible `sizes` if it
+   * may be encrypted, and is reported once for each stored version. A signature counts towards the size, but
+   * objects with a digest in their key have none.
+   */
+  readonly onSize?: ((key: string, sizes: readonly number[]) => void) | undefined;
+}
+
 export function isInRange(key: string, { after, before }: KeyRange = {}): boolean {
   return (after === undefined || key > after) && (before === undefined || key < before);
 }

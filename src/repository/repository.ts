@@ -4,7 +4,7 @@ import type { ClusterId } from '../core/ids.ts';
 import type { Inheritance, LogletLocation } from '../core/native/inheritance.ts';
 import { capital } from '../core/text.ts';
 import { TaskPool } from '../system/concurrency.ts';
-import type { KeyRange } from './keyRange.ts';
+import type { KeyRange, ListOptions } from './keyRange.ts';
 import type { Catalogue } from './native/catalogue/format.ts';
 
 /**
@@ -46,7 +46,7 @@ export interface Repository {
   get(key: string): Promise<Uint8Array | undefined>;
 
   /** The keys that start with the prefix and are within the range, ascending. Strongly consistent. */
-  list(prefix: string, range?: KeyRange): AsyncIterable<string>;
+  list(prefix: string, options?: ListOptions): AsyncIterable<string>;
 
   /** Present in a view whose user accepts a summary of a native archive's older objects (`withCatalogue`). */
   catalogue?(clusterId: ClusterId): Promise<Catalogue | undefined>;
@@ -255,9 +255,10 @@ export async function listed<T>(
   repository: Pick<Repository, 'list'>,
   prefix: string,
   parse: (key: string) => T | undefined,
+  options?: ListOptions,
 ): Promise<T[]> {
   const found: T[] = [];
-  for await (const key of repository.list(prefix)) {
+  for await (const key of repository.list(prefix, options)) {
     const one = parse(key);
     if (one !== undefined) found.push(one);
   }

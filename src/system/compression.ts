@@ -57,6 +57,11 @@ function compressorOptions({ length }: Buffer): BrotliOptions {
   return { params: { [constants.BROTLI_PARAM_QUALITY]: QUALITY }, chunkSize: Math.min(length, LARGE_BYTES) };
 }
 
+/** Whether `compress` can return a stream of this size for this many bytes. */
+export function mayCompressTo(bytes: number, streamBytes: number): boolean {
+  return bytes >= MIN_BYTES && streamBytes > 0 && streamBytes <= bytes * MAX_RATIO;
+}
+
 function hasShrunk(input: Buffer, output: Buffer): boolean {
   return output.length <= input.length * MAX_RATIO;
 }

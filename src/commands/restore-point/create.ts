@@ -16,7 +16,6 @@ import { createRestatePoint } from '../../engines/restate/backup/createPoint.ts'
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { requireBackups } from '../../engines/restate/connection.ts';
 import { assertNotReplaced } from '../../engines/restate/moments/lineage/replacement.ts';
-import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { CreatedPoint } from '../../repository/restorePoints.ts';
 import { orInterrupted } from '../../system/retry.ts';
 import type { App } from '../shared/app.ts';
@@ -81,11 +80,10 @@ async function createOfRestate(
   const points = openPoints(connection);
   const context = requireBackups(connection);
   const { reporter, config, random } = connection;
-  const repository = await withoutKnownDamage(points.repository, config.cluster.fingerprint);
   const stage = reporter.stage('pausing all logs');
   const watch = () =>
     app.startWatchdog([...RELEASE, '--config', config.file, ...(app.typed?.cluster.flat() ?? [])]);
-  const copying = { ...context, repository, signal: app.signal };
+  const copying = { ...context, signal: app.signal };
   const request = { ...context, points, id: random.ulid(), name, copying };
   const created = await createRestatePoint({ ...context, watch }, request);
   stage.done(plural(created.point.logs.length, 'log'));

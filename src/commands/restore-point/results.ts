@@ -125,6 +125,9 @@ export function pointsVerifiedText({ points, repository, doubtful = [] }: Points
       .filter((point) => !certain.includes(point))
       .map((point) => `The objects of ${pointTitle(point)} are intact.`),
     ...truncateLines(doubtful.toReversed().map((point) => `WARN: ${pointTitle(point)}: ${point.reason}`)),
+    points.some(({ status }) => status === 'damaged') &&
+      'If the cluster still runs, `vlog-dr backup` uploads the lost data that the cluster still has. ' +
+        'If a point stays damaged, create a new one with `vlog-dr restore-point create`.',
     certain.length < points.length &&
       'If the cluster still runs, create a new point with `vlog-dr restore-point create`.',
   ).join('\n');

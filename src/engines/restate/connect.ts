@@ -4,6 +4,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import { rememberRepository } from '../../repository/backends/file.ts';
+import { watchDamage } from '../../repository/checks/reportDamage.ts';
 import { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import { from } from '../../system/origin.ts';
 import type { Reporter } from '../../system/ports.ts';
@@ -34,7 +35,9 @@ export async function connectRestate(
   const cluster = openCluster(config, platform, context.reporter);
   await cluster.recallAddresses();
   const processControl = openNodeControl(config, cluster, platform, context);
-  const repository = await openConfiguredRepository(config, context.create, context);
+  const opened = await openConfiguredRepository(config, context.create, context);
+  const damage = opened && watchDamage(opened);
+  const repository = damage?.repository;
   if (context.create && repository) await rememberRepository(repository.url, config.stateDir);
   const { stateDir } = config;
   const { interrupt } = context;
@@ -80,6 +83,7 @@ export async function connectRestate(
     if (processControl instanceof DriverNodeControl) processControl.close();
     await cluster.close();
     await platform.close?.();
+    await damage?.save({ clock, reporter });
     await repository?.close();
     await partitionSnapshots?.close();
     await cacheStore?.close();

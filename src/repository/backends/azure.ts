@@ -180,7 +180,11 @@ class AzureClient implements BucketClient {
       .listBlobsFlat({ ...options, ...omitUndefined({ startFrom: after }) })
       .byPage(omitUndefined({ continuationToken: token, maxPageSize: size }));
     for await (const { segment, continuationToken } of pages)
-      return { names: segment.blobItems.map(({ name }) => name), next: continuationToken || undefined };
+      return {
+        names: segment.blobItems.map(({ name }) => name),
+        sizes: segment.blobItems.map(({ properties }) => properties.contentLength),
+        next: continuationToken || undefined,
+      };
     return { names: [], next: undefined };
   }
 

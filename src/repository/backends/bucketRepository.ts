@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { toBuffer } from '../../core/codec/common.ts';
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { choosePageSize, isBeyond, isInRange, type KeyRange } from '../keyRange.ts';
+import { choosePageSize, isBeyond, isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import {
   assertRepositoryKey,
   type ByteRange,
@@ -55,6 +55,8 @@ export interface StagedPart {
 export interface Page {
   /** In ascending order. */
   readonly names: readonly string[];
+  /** The size of each of these objects, if the service reports it. */
+  readonly sizes?: readonly (number | undefined)[];
   /** The token for the next page, if there is one. */
   readonly next: string | undefined;
 }
@@ -185,7 +187,7 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
     return { digest, tag };
   }
 
-  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+  async *list(prefix: string, range?: ListOptions): AsyncIterable<string> {
     const bounds = this.toNames(range);
     let token: string | undefined;
     for (let pages = 0; pages === 0 || token !== undefined; pages += 1) {
@@ -198,10 +200,13 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
       const page = await this.requests.read(`list ${request.prefix}`, (attempt) =>
         this.client.list(request, attempt),
       );
-      for (const name of page.names) {
+      for (const [index, name] of page.names.entries()) {
         if (isBeyond(name, bounds)) return;
         const key = name.slice(this.prefix.length);
-        if (isInRange(name, bounds) && isRepositoryKey(key)) yield key;
+        if (!isInRange(name, bounds) || !isRepositoryKey(key)) continue;
+        const size = page.sizes?.[index];
+        if (size !== undefined) range?.onSize?.(key, [size]);
+        yield key;
       }
       token = page.next;
     }

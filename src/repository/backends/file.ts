@@ -14,7 +14,7 @@ import {
   makeDirectory,
   replaceFile,
 } from '../../system/durableFile.ts';
-import { isBeyond, isInRange, type KeyRange } from '../keyRange.ts';
+import { isBeyond, isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import {
   assertRepositoryKey,
   isRepositoryKey,
@@ -30,6 +30,7 @@ import { explainMissingMount, recordMount } from './mounts.ts';
  * never listed.
  */
 const TEMPORARY = '.tmp';
+const PARALLEL_STATS = 16;
 
 /**
  * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
@@ -83,10 +84,17 @@ class FileRepository implements Repository {
     }
   }
 
-  async *list(prefix: string, range: KeyRange = {}): AsyncIterable<string> {
+  async *list(prefix: string, options: ListOptions = {}): AsyncIterable<string> {
     // Start at the prefix's last directory. Descending from the root would read the names of all logs once
     // for each log.
-    yield* this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, range);
+    const keys = this.#below(prefix.slice(0, prefix.lastIndexOf('/') + 1), prefix, options);
+    const { onSize } = options;
+    if (onSize === undefined) return yield* keys;
+    yield* mapAhead(keys, PARALLEL_STATS, async (key) => {
+      const found = await stat(this.#pathOf(key)).catch(unlessMissing(`stat ${key}`));
+      if (found !== undefined) onSize(key, [found.size]);
+      return key;
+    });
   }
 
   async delete(key: string): Promise<void> {

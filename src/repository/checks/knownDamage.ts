@@ -140,6 +140,12 @@ export function hideObjects(repository: Repository, hidden: HiddenKeys): Reposit
     },
     putIfAbsent: async (key, bytes, digest) => {
       if (!hidden.has(key)) return await repository.putIfAbsent(key, bytes, digest);
+      // An inner view that hides the object too must learn that it was replaced.
+      if (repository.hiddenKeys?.().includes(key)) {
+        const outcome = await repository.putIfAbsent(key, bytes, digest);
+        hidden.delete(key);
+        return outcome;
+      }
       const refusal = await attempt(() => repository.put(key, bytes), 'denied');
       if (isPortError(refusal)) throw new NotReplaced(key, refusal.detail);
       // Under Object Lock, reads keep returning the locked version.

@@ -59,7 +59,9 @@ export function watchDamage(repository: Repository): DamageWatch {
         if (first === undefined) return;
         reporter.warn(
           `${first} is damaged${others.length === 0 ? '' : ` (and ${plural(others.length, 'other object')})`}. ` +
-            '`vlog-dr backup` uploads the entries again if the LogServers still have them.',
+            (toFingerprint(first) === undefined
+              ? '`vlog-dr backup` uploads the entries again if the LogServers still have them.'
+              : '`vlog-dr backup` uploads the data again if the cluster still has it.'),
         );
       });
     },
@@ -70,15 +72,15 @@ export function watchDamage(repository: Repository): DamageWatch {
  * Reads these objects again, and records the damaged ones in every cluster whose backups include them. Returns the
  * keys that were not known before.
  */
-async function recordIfDamaged(
+export async function recordIfDamaged(
   clock: Clock,
   repository: Repository,
   keys: readonly string[],
 ): Promise<string[]> {
   const added: string[] = [];
   for (const [clusterId, own] of grouped(
-    await listAliases(repository, keys),
-    (key) => toLocation(key)?.clusterId,
+    [...(await listAliases(repository, keys)), ...keys.filter((key) => toFingerprint(key) !== undefined)],
+    (key) => toLocation(key)?.clusterId ?? toFingerprint(key),
   )) {
     if (clusterId === undefined) continue;
     const damage = await KnownDamage.read(repository, clusterId);
@@ -91,6 +93,12 @@ async function recordIfDamaged(
     await damage.save(clusterId, clock.now());
   }
   return added;
+}
+
+/** Returns the Restate cluster to which a chunk of a base or of the record archive belongs. */
+function toFingerprint(key: string): bigint | undefined {
+  const [, fingerprint] = /^restate-(?:bases|records)\/(\d+)\//.exec(key) ?? [];
+  return fingerprint === undefined ? undefined : BigInt(fingerprint);
 }
 
 /** Lists the keys under which these data objects appear in the clusters that have written or inherited them. */

@@ -95,6 +95,15 @@ async function encrypt(recipients: readonly string[], pieces: readonly Uint8Arra
   return await encryptPayload(fileKey, header, pieces);
 }
 
+/** The header of a file for 1 to 16 X25519 recipients has 70 bytes, and 98 more for each of them. */
+const USUAL_HEADERS = Array.from({ length: 16 }, (_, index) => 70 + 98 * (index + 1));
+
+/** Lists the likely sizes of a file's header. The file may be older than the current recipients. */
+export async function listHeaderSizes(keys: AgeKeys): Promise<number[]> {
+  const sample = await keys.encrypt?.(new Uint8Array());
+  return sample === undefined ? USUAL_HEADERS : [findHeader(sample).length, ...USUAL_HEADERS];
+}
+
 /** The header ends with the line of its MAC. */
 function findHeader(file: Uint8Array): Uint8Array {
   const bytes = toBuffer(file);

@@ -61,6 +61,12 @@ export async function decryptPayload(fileKey: Uint8Array, payload: Uint8Array): 
   return plaintext.bytes;
 }
 
+/** Returns the size of the plaintext in a payload of this size. It is negative if the payload is too short. */
+export function measurePlaintext(payloadBytes: number): number {
+  const body = payloadBytes - NONCE_BYTES;
+  return body - Math.max(1, Math.ceil(body / (CHUNK_BYTES + TAG.authTagLength))) * TAG.authTagLength;
+}
+
 function deriveKey(fileKey: Uint8Array, nonce: Uint8Array): Buffer {
   return Buffer.from(hkdfSync('sha256', fileKey, nonce, 'payload', 32));
 }

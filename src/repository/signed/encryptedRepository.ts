@@ -1,6 +1,6 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
-import type { KeyRange } from '../keyRange.ts';
+import type { ListOptions } from '../keyRange.ts';
 import {
   type Locks,
   NotDecrypted,
@@ -8,7 +8,8 @@ import {
   type Repository,
   type RepositoryGuarantees,
 } from '../repository.ts';
-import { type AgeKeys, DAMAGED } from './age.ts';
+import { type AgeKeys, DAMAGED, listHeaderSizes } from './age.ts';
+import { measurePlaintext } from './agePayload.ts';
 
 /** The header of every file in the age format. None of our unencrypted objects begins with it. */
 const AGE = Buffer.from('age-encryption.org/v1\n');
@@ -26,6 +27,7 @@ export class EncryptedRepository implements Repository {
   readonly #age: AgeKeys | undefined;
   readonly #notify: (problem: string) => void;
   readonly #forOthers = new Set<string>();
+  #headerSizes: readonly number[] | undefined;
   #hasOpened = false;
   #hasFailed = false;
   #hasLooked = false;
@@ -85,8 +87,16 @@ export class EncryptedRepository implements Repository {
     throw new NotDecrypted(key, opened);
   }
 
-  list(prefix: string, range?: KeyRange): AsyncIterable<string> {
-    return this.#inner.list(prefix, range);
+  async *list(prefix: string, options?: ListOptions): AsyncIterable<string> {
+    const onSize = options?.onSize;
+    if (onSize === undefined || this.#age === undefined) return yield* this.#inner.list(prefix, options);
+    this.#headerSizes ??= await listHeaderSizes(this.#age);
+    const headers = this.#headerSizes;
+    const toPlain = (size: number): number[] => [size, ...headers.map((one) => measurePlaintext(size - one))];
+    yield* this.#inner.list(prefix, {
+      ...options,
+      onSize: (key, sizes) => onSize(key, sizes.flatMap(toPlain)),
+    });
   }
 
   delete(key: string): Promise<void> {

@@ -1,4 +1,4 @@
-import type { KeyRange } from '../keyRange.ts';
+import type { ListOptions } from '../keyRange.ts';
 import type { Locks, ObjectLocation, Repository, RepositoryGuarantees } from '../repository.ts';
 import type { SignedRepository } from './signedRepository.ts';
 
@@ -46,8 +46,8 @@ export class RekeyedRepository implements Repository {
     return await (await this.#source.forReading()).get(key);
   }
 
-  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
-    yield* (await this.#source.forReading()).list(prefix, range);
+  async *list(prefix: string, options?: ListOptions): AsyncIterable<string> {
+    yield* (await this.#source.forReading()).list(prefix, options);
   }
 
   async probe(): Promise<RepositoryGuarantees> {

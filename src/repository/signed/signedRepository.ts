@@ -1,7 +1,7 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { joinBuffers } from '../../system/largeObjects.ts';
-import { isInRange, type KeyRange } from '../keyRange.ts';
+import { isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import type { Signatures } from '../repository.ts';
 import {
   assertRepositoryKey,
@@ -124,10 +124,13 @@ export class SignedRepository implements Repository {
     return await this.#firstAt(key, (location) => this.#read(key, location));
   }
 
-  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+  async *list(prefix: string, range?: ListOptions): AsyncIterable<string> {
     const retained = await this.#retainedObjects();
     let last = { key: '', name: '' };
-    for await (const name of this.#inner.list(prefix, range)) {
+    const onSize = range?.onSize;
+    const options: ListOptions | undefined =
+      onSize === undefined ? range : { ...range, onSize: (name, sizes) => onSize(keyOf(name), sizes) };
+    for await (const name of this.#inner.list(prefix, options)) {
       const key = isProbe(name) ? name : this.#keyOf(name, retained, prefix);
       if (key === undefined || !key.startsWith(prefix) || !isInRange(key, range)) continue;
       // A key appears twice if two trusted keys each wrote it, or if someone stored it under a slightly

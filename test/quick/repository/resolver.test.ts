@@ -256,6 +256,24 @@ test("damage that is seen in a source's point is recorded for the cluster that h
   expect(await site.codes()).toEqual([]);
 });
 
+test.each([false, true])(
+  'a new point uploads an emptied object again (inherited: %s)',
+  async (isInherited) => {
+    const site = await RestoredSite.withHistory();
+    await createPoint(site);
+    if (isInherited) {
+      site.lose();
+      await site.restore();
+    }
+    for (const key of await site.listObjects(CLUSTER_ID))
+      if (key.endsWith('.entries')) {
+        await site.world.repository.put(key, new Uint8Array());
+        break;
+      }
+    expect(await verify(site, (await createPoint(site)).id)).toEqual([]);
+  },
+);
+
 test("a report does not take a restored cluster's name for a damaged object for another copy of it", async () => {
   const site = await RestoredSite.withHistory();
   await site.compact();

@@ -141,7 +141,10 @@ function list(objects: Map<string, Stored>, query: URLSearchParams): Reply {
   const names = [...objects.keys()]
     .filter((name) => name.startsWith(query.get('prefix') ?? '') && name > (query.get('pageToken') ?? ''))
     .sort();
-  const items = names.slice(0, PAGE_SIZE).map((name) => ({ name }));
+  const items = names.slice(0, PAGE_SIZE).map((name) => ({
+    name,
+    ...(query.get('fields')?.includes('size') && { size: String(objects.get(name)?.bytes.length) }),
+  }));
   const more = names.length > PAGE_SIZE && { nextPageToken: names[PAGE_SIZE - 1] };
   return [200, { ...(items.length > 0 && { items }), ...more }];
 }

@@ -103,6 +103,14 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect(await collect(repository.list('none/'))).toEqual([]);
     });
 
+    test('a listing reports the size of a chunk', async () => {
+      const key = `c/sha256-${'0'.repeat(64)}.chunk`;
+      await repository.putIfAbsent(key, bytes('seven b'));
+      const reports = [];
+      await collect(repository.list('c/', { onSize: (...report) => reports.push(report) }));
+      expect(reports).toEqual([[key, expect.arrayContaining([7])]]);
+    });
+
     test('lists only the keys between two bounds, which need not exist', async () => {
       const keys = ['r/a/1', 'r/a/3', 'r/b/1', 'r/b/3', 'r/c/1'];
       for (const key of [...keys, 's/1']) await repository.putIfAbsent(key, bytes(key));

@@ -1,4 +1,4 @@
-import { isInRange, type KeyRange } from '../../../src/repository/keyRange.ts';
+import { isInRange, type ListOptions } from '../../../src/repository/keyRange.ts';
 import {
   isRepositoryKey,
   type Repository,
@@ -30,8 +30,10 @@ export class MemoryRepository implements Repository {
     return this.#objects.get(key)?.slice();
   }
 
-  async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
-    yield* [...this.#objects.keys()].filter((key) => key.startsWith(prefix) && isInRange(key, range)).sort();
+  async *list(prefix: string, range?: ListOptions): AsyncIterable<string> {
+    const keys = [...this.#objects.keys()].filter((key) => key.startsWith(prefix) && isInRange(key, range));
+    if (range?.onSize) for (const key of keys) range.onSize(key, [this.#objects.get(key).length]);
+    yield* keys.sort();
   }
 
   async delete(key: string): Promise<void> {

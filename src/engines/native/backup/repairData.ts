@@ -4,10 +4,17 @@ import { type Chain, findSegment, type Segment } from '../../../core/native/chai
 import { HOUR_MS } from '../../../core/quantities.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { recordIfDamaged } from '../../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
 import { findListedAt, withCatalogue } from '../../../repository/native/catalogue/store.ts';
+import { isPossibleSize } from '../../../repository/native/data/compression.ts';
 import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
-import { logletOfKey, objectKey, objectOfKey } from '../../../repository/native/data/format.ts';
+import {
+  allDataPrefix,
+  logletOfKey,
+  objectKey,
+  objectOfKey,
+} from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
@@ -16,7 +23,9 @@ import type { Need } from '../../../repository/native/resolve/needs.ts';
 import type { BrokenNeed } from '../../../repository/native/resolve/resolver.ts';
 import { checkNeeds, Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { isRestoredLoglet } from '../../../repository/native/resolve/restoredLoglets.ts';
+import type { Repository } from '../../../repository/repository.ts';
 import { toArray } from '../../../system/concurrency.ts';
+import { withMethods } from '../../../system/ports.ts';
 import { readSpan } from '../client/readSpan.ts';
 import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
 
@@ -30,7 +39,15 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   const { clusterId } = archive;
   const damage = await KnownDamage.read(archive.repository, clusterId);
   const deps = { cluster, archive: archive.withRepository(damage.intact) };
-  const resolver = new Resolver(deps.archive, { isOwnOnly: true });
+  // Unsaved changes would prevent the second `load`.
+  await damage.save(clusterId, cluster.clock.now());
+  const sizes = watchSizes(cluster, damage.intact);
+  let resolver = new Resolver(sizes.archive, { isOwnOnly: true });
+  await resolver.outline();
+  if (await sizes.recordDamage()) {
+    await damage.load(clusterId);
+    resolver = new Resolver(deps.archive, { isOwnOnly: true });
+  }
   const index = await resolver.outline();
   const chains = index.keys.size + damage.problems.length === 0 ? [] : await readRegisters(cluster.metaStore);
   const broken = await checkNeeds(
@@ -40,6 +57,27 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   const hidden = await replaceObjects(deps, chains, { broken, damaged: listUnreplaced(damage, index) });
   await damage.save(clusterId, cluster.clock.now());
   return { cluster, archive: archive.withRepository(hideObjects(damage.intact, hidden)) };
+}
+
+/**
+ * Returns a view of the archive whose listings note the data objects with an impossible size. `recordDamage` reads
+ * those objects, and returns whether it has found new damage.
+ */
+function watchSizes(
+  { archive, clock }: BackedUpCluster,
+  view: Repository,
+): { readonly archive: LogArchive; recordDamage(): Promise<boolean> } {
+  const suspects = new Set<string>();
+  const onSize = (key: string, sizes: readonly number[]): void => {
+    const object = objectOfKey(key);
+    if (object && !sizes.some((size) => isPossibleSize(object.sizeBytes, size))) suspects.add(key);
+  };
+  const list: Repository['list'] = (prefix, range) =>
+    view.list(prefix, prefix.startsWith(allDataPrefix(archive.clusterId)) ? { ...range, onSize } : range);
+  return {
+    archive: archive.withRepository(withMethods(view, { list })),
+    recordDamage: async () => (await recordIfDamaged(clock, archive.repository, [...suspects])).length > 0,
+  };
 }
 
 /** Lists the damaged objects for which no repair has stored a twin yet. */
@@ -60,9 +98,11 @@ export async function preparePointBackup(
   const { archive, clock } = cluster;
   const openView = (): LogArchive =>
     archive.withRepository(withCatalogue(archive.repository, clock, HOUR_MS));
+  const sizes = watchSizes(cluster, archive.repository);
   const isUsable =
     occasion === 'scheduled' ||
-    ((await findListedAt(openView())) !== undefined && (await renewCatalogue(cluster, archive, false)));
+    ((await findListedAt(openView())) !== undefined && (await renewCatalogue(cluster, sizes.archive, false)));
+  await sizes.recordDamage();
   return await prepareDataBackup(isUsable ? { ...cluster, archive: openView() } : cluster);
 }
 

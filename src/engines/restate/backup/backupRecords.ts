@@ -3,7 +3,10 @@ import { DrError } from '../../../core/errors.ts';
 import { logRangeSchema, toLogRange } from '../../../core/restate/restore/archiveReport.ts';
 import { plural } from '../../../core/text.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
-import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
+import { recordIfDamaged } from '../../../repository/checks/reportDamage.ts';
+import { type BaseRef, Bases } from '../../../repository/restate/bases/bases.ts';
+import { listFiles } from '../../../repository/restate/bases/format.ts';
+import { StoredChunks } from '../../../repository/restate/bases/storedChunks.ts';
 import { ArchiveCheck, findUsableBase } from '../../../repository/restate/records/check.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { archiveNow } from '../archive/archiveNow.ts';
@@ -45,6 +48,7 @@ export async function backupRecords(
   stage.done(plural(records, 'record'));
   let base: Pick<BaseRef, 'id' | 'at'> | undefined;
   let problem: string | undefined;
+  await recordIfDamaged(context.clock, archive.repository, await listSuspects(archive));
   const damage = await KnownDamage.read(archive.repository, archive.fingerprint);
   const intact = new RecordArchive(damage.intact, archive.fingerprint);
   try {
@@ -84,4 +88,14 @@ export async function backupRecords(
     base: base === undefined ? null : { id: base.id, at: base.at },
     ...(problem !== undefined && { problem }),
   };
+}
+
+/** A backup may keep the newest base instead of taking one, so it lists the chunks of that base that have a wrong size. */
+async function listSuspects({ repository, fingerprint }: RecordArchive): Promise<string[]> {
+  const bases = new Bases(repository, fingerprint);
+  const newest = (await bases.list()).at(-1);
+  const item = newest && (await bases.read(newest));
+  if (item === undefined || 'problem' in item) return [];
+  const stored = await StoredChunks.list(bases);
+  return listFiles(item.base).flatMap((file) => stored.listSuspects(file));
 }

@@ -3,10 +3,12 @@ import { sumBy } from '../../../core/compare.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import { findExtent, type History } from '../../../core/restate/restore/history.ts';
 import type { PartitionTable } from '../../../core/restate/values.ts';
+import { withoutKnownDamage } from '../../../repository/checks/knownDamage.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { Bases, unwritableChunk } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseFile, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
 import { CHUNK_BYTES, listFiles } from '../../../repository/restate/bases/format.ts';
+import { listChunkSizes, StoredChunks } from '../../../repository/restate/bases/storedChunks.ts';
 import { isTakenDuring, readSnapshotTime } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { continuesBase } from '../../../repository/restate/records/restorable.ts';
@@ -28,7 +30,6 @@ const PARTITIONS_AT_A_TIME = 4;
 /** A partition refuses a snapshot while another one is in progress, and while it changes its leader. */
 const RETRYING = { forMs: 30_000, everyMs: 500 };
 const COPY_TRIES = 3;
-const DIVISIONS = 4;
 
 /**
  * Takes a snapshot of every partition and copies it into the repository, because Restate prunes its own
@@ -51,7 +52,7 @@ export async function takeBase(
         'No base was written.',
       hint: 'Run `vlog-dr assess`.',
     });
-  const bases = new Bases(context.repository, owner.fingerprint);
+  const bases = await openForWriting(context.repository, owner.fingerprint);
   const begunAt = await clock.read();
   const snapshots = await copySnapshots({ ...context, clock }, bases, { partitions, begunAt });
   const readTails = (): Promise<bigint[]> =>
@@ -92,10 +93,15 @@ export async function takeBase(
   return written;
 }
 
+/** Hides the chunks that any check has found damaged by now, so that a new base uploads them again. */
+export async function openForWriting(repository: Repository, fingerprint: bigint): Promise<Bases> {
+  return new Bases(await withoutKnownDamage(repository, fingerprint), fingerprint);
+}
+
 interface SnapshotTransfer {
   readonly source: Repository;
   readonly bases: Bases;
-  readonly stored: Set<string>;
+  readonly stored: StoredChunks;
   /**
    * The files of the newest base, by identity. RocksDB never changes a file, so these are not downloaded
    * again.
@@ -126,7 +132,7 @@ export async function copySnapshots(
   const previous = newest && (await bases.read(newest));
   const files = previous !== undefined && 'base' in previous ? listFiles(previous.base) : [];
   const known = new Map(files.map((file) => [file.identity, file]));
-  const stored = await bases.storedChunks();
+  const stored = await StoredChunks.list(bases);
   const guard = new RollbackGuard(context);
   const archive = new RecordArchive(bases.repository, bases.fingerprint);
   const snapshots = await TaskPool.each(partitions, PARTITIONS_AT_A_TIME, async ({ id, logId }) => {
@@ -203,13 +209,11 @@ async function copySnapshot(copying: SnapshotTransfer, first: SourceSnapshot): P
 async function copyFile(copying: SnapshotTransfer, key: string, file: SnapshotFile): Promise<BaseFile> {
   const { bases, stored, advance } = copying;
   const known = copying.known.get(file.identity);
-  if (known?.chunks.every((digest) => stored.has(digest))) {
+  if (known !== undefined && stored.holdsFile(known)) {
     advance(file.bytes);
     return known;
   }
-  // Slightly smaller chunks have other names, and so avoid a damaged chunk that cannot be overwritten.
-  for (let shorter = 0; shorter < DIVISIONS; shorter += 1) {
-    const chunkBytes = Math.max(1, Math.min(CHUNK_BYTES, file.bytes) - shorter);
+  for (const chunkBytes of listChunkSizes(file.bytes)) {
     const chunks = await storeChunks(copying, readChunks(copying.source, key, file.bytes, chunkBytes));
     if (chunks !== undefined) return { ...file, chunks };
   }
@@ -218,7 +222,7 @@ async function copyFile(copying: SnapshotTransfer, key: string, file: SnapshotFi
 
 /** Returns the digests, or `undefined` if a chunk cannot be written. */
 async function storeChunks(
-  { bases, stored, advance, signal }: SnapshotTransfer,
+  { stored, advance, signal }: SnapshotTransfer,
   content: AsyncIterable<Uint8Array>,
 ): Promise<string[] | undefined> {
   const chunks: string[] = [];
@@ -226,11 +230,10 @@ async function storeChunks(
   for await (const bytes of content) {
     signal?.throwIfAborted();
     const digest = sha256(bytes);
-    if (!stored.has(digest) && !(await bases.writeChunk(bytes, digest))) {
+    if (!(await stored.store(bytes, digest))) {
       advance(-copied);
       return undefined;
     }
-    stored.add(digest);
     chunks.push(digest);
     copied += bytes.length;
     advance(bytes.length);

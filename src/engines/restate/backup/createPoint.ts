@@ -7,6 +7,7 @@ import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLoglets, nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import type { Base, BaseSnapshot } from '../../../repository/restate/bases/format.ts';
+import { StoredChunks } from '../../../repository/restate/bases/storedChunks.ts';
 import { encodeRegisters } from '../../../repository/restate/registerSet.ts';
 import type { RestatePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -20,7 +21,7 @@ import type { BackedUpRestate } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import { readNewest } from '../observe/partitionSnapshots.ts';
 import { pauseLogs, type WatchedCluster } from './barrier.ts';
-import { copySnapshots } from './base.ts';
+import { copySnapshots, openForWriting } from './base.ts';
 import { backUpSettings } from './nodeSettings.ts';
 import { askForCopies, lackingText, setOf, type UnwrittenPoint } from './pointCopies.ts';
 import { copyRecords } from './pointRecords.ts';
@@ -177,7 +178,7 @@ export async function beginPointBase(
   fingerprint: bigint,
   partitions: PartitionTable['partitions'],
 ): Promise<(point: UnwrittenPoint) => Promise<Base>> {
-  const bases = new Bases(context.repository, fingerprint);
+  const bases = await openForWriting(context.repository, fingerprint);
   const begunAt = await context.clock.read();
   const snapshots = await copySnapshots(context, bases, { partitions, begunAt, reuseWithin: REUSE_WITHIN });
   await backUpSettings(context, fingerprint);
@@ -199,7 +200,7 @@ async function completeBase(
     const from = (snapshot?.lsn ?? 0n) + 1n;
     return { logId: Number(logId), from, settled: end, end, ...(snapshot && { snapshot }) };
   });
-  const stored = await bases.storedChunks();
+  const stored = await StoredChunks.list(bases);
   const total = sumBy(spans, ({ from, end }) => Number(end - from));
   const logs = await withProgress(
     context,

@@ -7,6 +7,7 @@ import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import type { Loglet, Segment } from '../../../core/restate/values.ts';
 import { type Bases, unwritableChunk } from '../../../repository/restate/bases/bases.ts';
 import type { BaseLog } from '../../../repository/restate/bases/format.ts';
+import type { StoredChunks } from '../../../repository/restate/bases/storedChunks.ts';
 import { encodeRun } from '../../../repository/restate/records/runs.ts';
 import type { RecordAccess } from '../cluster.ts';
 
@@ -20,7 +21,7 @@ export interface RecordTransfer {
   /** The address of each reachable log-server, by node id. */
   readonly logServers: ReadonlyMap<number, string>;
   readonly bases: Bases;
-  readonly stored: Set<string>;
+  readonly stored: StoredChunks;
   readonly advance: (records: number) => void;
 }
 
@@ -72,8 +73,7 @@ async function storeRecords(
 ): Promise<RecordChunk[]> {
   const { from, to, bytes } = encodeRun(logId, records);
   const digest = sha256(bytes);
-  if (copying.stored.has(digest) || (await copying.bases.writeChunk(bytes, digest)))
-    return [{ from, to, digest }];
+  if (await copying.stored.store(bytes, digest)) return [{ from, to, digest }];
   if (records.length === 1) throw unwritableChunk(copying.bases, `log ${logId}`);
   const half = Math.ceil(records.length / 2);
   return [

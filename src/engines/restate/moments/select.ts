@@ -19,7 +19,14 @@ import { findLaterMoments } from './laterMoments.ts';
 import { findPoint, listOwnLineage } from './lineage/findBranch.ts';
 import { openRestatePoints } from './points.ts';
 import { unknownMoment } from './relativeTime.ts';
-import { countSnapshotBytes, type Damage, readRegistersAt, SnapshotDamage, toDamage } from './source.ts';
+import {
+  countSnapshotBytes,
+  type Damage,
+  findDamagedChunks,
+  readRegistersAt,
+  SnapshotDamage,
+  toDamage,
+} from './source.ts';
 
 /** Chooses the branch, the base and the cut of a moment, and checks the objects that they need. */
 
@@ -108,11 +115,15 @@ export async function verifyPointData(
   { base, cluster }: RestatePoint,
 ): Promise<{ readonly problems: readonly string[]; readonly bytes?: number } | undefined> {
   if (base === undefined) return undefined;
+  const context = requireBackups(connection);
+  const bases = new Bases(context.repository, BigInt(cluster.fingerprint));
   try {
-    const { bytes } = await checkPoint(requireBackups(connection), BigInt(cluster.fingerprint), base);
+    const { bytes } = await checkPoint(context, bases.fingerprint, base);
     return { problems: [], bytes };
   } catch (error) {
-    return { problems: [toDamage(error).message] };
+    // That check stops at the first damaged chunk, but the next backup must know all of them.
+    const damage = [toDamage(error), ...(await findDamagedChunks(bases, bases.refOf(base)))];
+    return { problems: [...new Set(damage.map(({ message }) => message))] };
   }
 }
 

@@ -122,6 +122,15 @@ export function checkChunks({ bases, base }: Source, progress: Progress): Promis
   });
 }
 
+/** Reads every chunk of a base, and returns the missing and damaged ones. An unreadable base has none. */
+export async function findDamagedChunks(bases: Bases, ref: BaseRef): Promise<Damage[]> {
+  const item = await bases.read(ref);
+  const found = await TaskPool.each('base' in item ? listChunks(item.base) : [], CHUNKS_AT_A_TIME, (digest) =>
+    bases.readChunk(digest).then(() => undefined, toDamage),
+  );
+  return found.filter((damage) => damage !== undefined);
+}
+
 /**
  * Like `checkChunks`, but only lists the chunks of the snapshots. The caller must verify their content while
  * it copies them, and before it changes a cluster.

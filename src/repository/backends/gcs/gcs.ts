@@ -155,10 +155,17 @@ class GcsClient implements BucketClient {
     const [files, next] = await this.#bucket(attempt).getFiles({
       prefix,
       autoPaginate: false,
-      fields: 'items(name),nextPageToken',
+      fields: 'items(name,size),nextPageToken',
       ...omitUndefined({ pageToken: token, startOffset: after, maxResults: size }),
     });
-    return { names: files.map(({ name }) => name), next: (next as { pageToken?: string } | null)?.pageToken };
+    return {
+      names: files.map(({ name }) => name),
+      // With `fields`, the SDK returns the service's own JSON.
+      sizes: (files as { size?: string }[]).map(({ size }) =>
+        size === undefined ? undefined : Number(size),
+      ),
+      next: (next as { pageToken?: string } | null)?.pageToken,
+    };
   }
 
   async remove(name: string, attempt: Attempt): Promise<void> {

@@ -255,7 +255,8 @@ export class S3Bucket implements BucketClient {
         subject: 'list',
         message: 'the listing is truncated but has no continuation token',
       });
-    return { names: Contents.flatMap(({ Key }) => Key ?? []), next };
+    const objects = Contents.filter(({ Key }) => Key !== undefined);
+    return { names: objects.flatMap(({ Key }) => Key ?? []), sizes: objects.map(({ Size }) => Size), next };
   }
 
   async remove(name: string, attempt: Attempt): Promise<void> {

@@ -5,7 +5,7 @@ import { DAY_MS } from '../../../core/quantities.ts';
 import { plural } from '../../../core/text.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import { succeeds } from '../../../system/durableFile.ts';
-import type { KeyRange } from '../../keyRange.ts';
+import type { ListOptions } from '../../keyRange.ts';
 import {
   assertRepositoryKey,
   isProbe,
@@ -155,13 +155,16 @@ class LockedRepository extends S3Repository {
     );
   }
 
-  override async *list(prefix: string, range?: KeyRange): AsyncIterable<string> {
+  override async *list(prefix: string, range?: ListOptions): AsyncIterable<string> {
     const histories = this.versions.histories(this.prefix + prefix, this.toNames(range));
     const keys = mapAhead(histories, PARALLEL_HEADS, async (history) => {
       const key = history.name.slice(this.prefix.length);
       if (!isRepositoryKey(key)) return undefined;
-      if (history.versions.some((version) => version.isCurrent)) return key;
-      return isProbe(key) || (await this.versions.findHidden(history)) === undefined ? undefined : key;
+      const isCurrent = history.versions.some((version) => version.isCurrent);
+      if (!isCurrent && (isProbe(key) || (await this.versions.findHidden(history)) === undefined))
+        return undefined;
+      for (const { size } of history.versions) if (size !== undefined) range?.onSize?.(key, [size]);
+      return key;
     });
     for await (const key of keys) if (key !== undefined) yield key;
     if (this.versions.isUnsupported) yield* super.list(prefix, range);

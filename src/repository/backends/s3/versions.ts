@@ -10,6 +10,7 @@ import { REPLACEABLE } from './protection.ts';
 export interface Version {
   readonly id: string | undefined;
   readonly storedAt: number;
+  readonly size?: number | undefined;
   /** False if a later version or a delete marker hides this one. */
   readonly isCurrent: boolean;
 }
@@ -81,13 +82,15 @@ export class S3Versions {
         pages === 0,
       );
       if (page === undefined) return;
-      for (const { Key: name = '', VersionId: id, LastModified, IsLatest } of page.Versions ?? []) {
+      for (const { Key: name = '', VersionId: id, LastModified, IsLatest, Size: size } of page.Versions ??
+        []) {
         if (!isInRange(name, range)) continue;
         // The versions of one object can span pages, so an object is complete only when the next one begins.
         if (pending !== undefined && pending.name !== name) yield pending;
         if (pending?.name !== name) pending = { name, versions: [] };
         pending.versions.unshift({
           id,
+          size,
           storedAt: LastModified?.getTime() ?? 0,
           isCurrent: IsLatest === true,
         });

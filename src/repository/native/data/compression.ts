@@ -1,6 +1,6 @@
 import { crc32c } from '../../../core/codec/common.ts';
 import { messageOf } from '../../../core/errors.ts';
-import { compress, decompress } from '../../../system/compression.ts';
+import { compress, decompress, mayCompressTo } from '../../../system/compression.ts';
 import { broken, replaceChecksums } from './dataObject.ts';
 
 /**
@@ -25,6 +25,11 @@ function withoutChecksums(bytes: Buffer): Buffer {
   const copy = Buffer.from(bytes);
   replaceChecksums(copy);
   return copy;
+}
+
+/** Whether an object can have this size in the repository. The exact size of the compressed form is not recorded. */
+export function isPossibleSize(sizeBytes: number, storedBytes: number): boolean {
+  return storedBytes === sizeBytes || mayCompressTo(sizeBytes, storedBytes - MAGIC.length);
 }
 
 export function isCompressed(stored: Uint8Array): boolean {

@@ -1,6 +1,6 @@
 import type { Inheritance } from '../../../core/native/inheritance.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { endOfPrefix, isInRange, type KeyRange } from '../../keyRange.ts';
+import { endOfPrefix, isInRange, type KeyRange, type ListOptions } from '../../keyRange.ts';
 import type { Inheritances } from '../../repository.ts';
 import { allDataPrefix, dataPrefix, objectOfKey, objectsStartingIn } from '../data/format.ts';
 import { isRecordKey, toLocation, toPrefix } from './record.ts';
@@ -14,7 +14,7 @@ const REQUESTS_AT_A_TIME = 16;
 export async function* listWithInherited(
   inheritances: Inheritances,
   prefix: string,
-  range?: KeyRange,
+  range?: ListOptions,
   inheritedBy?: readonly Inheritance[],
 ): AsyncIterable<string> {
   // Two clusters can have inherited from each other, but two loglets cannot.
@@ -44,7 +44,14 @@ export async function* listWithInherited(
   );
   const inherited = await TaskPool.each(listings, REQUESTS_AT_A_TIME, async (listing) =>
     toRestoredKeys(
-      await toArray(listWithInherited(inheritances, listing.prefix, listing.range, listing.inheritances)),
+      await toArray(
+        listWithInherited(
+          inheritances,
+          listing.prefix,
+          { ...listing.range, onSize: range?.onSize },
+          listing.inheritances,
+        ),
+      ),
       listing.inheritances,
     ),
   );

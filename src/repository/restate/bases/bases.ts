@@ -2,6 +2,7 @@ import { sha256 } from '../../../core/canonical.ts';
 import { DrError, ignorePortError } from '../../../core/errors.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { createObject } from '../../documents.ts';
+import type { ListOptions } from '../../keyRange.ts';
 import { encodeDocument, padded, withDigest } from '../../native/snapshots/format.ts';
 import { listed, type ObjectPart, type Repository, readObject } from '../../repository.ts';
 import { type Base, type BaseFile, CHUNK_BYTES, decodeBase, listFiles } from './format.ts';
@@ -134,9 +135,9 @@ export class Bases {
   }
 
   /** The digests of all stored chunks. */
-  async storedChunks(): Promise<Set<string>> {
+  async storedChunks(options?: ListOptions): Promise<Set<string>> {
     const digestIn = (key: string): string | undefined => /-([0-9a-f]{64})\.chunk$/.exec(key)?.[1];
-    return new Set(await listed(this.repository, this.chunksPrefix, digestIn));
+    return new Set(await listed(this.repository, this.chunksPrefix, digestIn, options));
   }
 
   /** The keys of the chunks that a base lists and the repository lacks. */
@@ -163,6 +164,7 @@ export class Bases {
         : { ok: false, problem: 'It does not match its digest.' },
     );
     if (found?.ok === true) return found.value;
+    if (found !== undefined) await this.repository.onDamage?.(key, found.problem);
     throw new DrError('E_BAD_DATA', {
       message: `${key} in ${this.repository.url} cannot be used. ${found?.problem ?? 'It is missing.'}`,
       context: { key },

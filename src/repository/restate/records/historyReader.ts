@@ -231,7 +231,10 @@ export class HistoryReader {
     const download = skims ? skimChunk : readRecordObject;
     const found = await download(this.#repository, key);
     if (found === undefined) return unreadable('missing', 'It no longer exists.');
-    if (!found.ok) return unreadable('damaged', found.problem);
+    if (!found.ok) {
+      await this.#repository.onDamage?.(key, found.problem);
+      return unreadable('damaged', found.problem);
+    }
     const { runs, index } = found.value;
     const [run] = runs;
     const matchesKey = run?.logId === logId && run.from === from && run.to === to;

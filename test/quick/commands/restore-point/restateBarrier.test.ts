@@ -19,8 +19,9 @@ import {
   encodePartitionTable,
   registerValue,
 } from '../../../../src/engines/restate/format/encode.ts';
-import { readBase } from '../../../../src/engines/restate/moments/source.ts';
-import { Bases } from '../../../../src/repository/restate/bases/bases.ts';
+import { findDamagedChunks, readBase } from '../../../../src/engines/restate/moments/source.ts';
+import { watchDamage } from '../../../../src/repository/checks/reportDamage.ts';
+import { Bases, listChunks } from '../../../../src/repository/restate/bases/bases.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { RestorePoints } from '../../../../src/repository/restorePoints.ts';
 import { silentReporter } from '../../../../src/system/ports.ts';
@@ -226,6 +227,33 @@ test('a point of a cluster without a snapshot destination holds every record', a
   expect(logs).toMatchObject([0, 1, 2].map((logId) => ({ logId, records: [{ from: 1n, to: 11n }] })));
   expect(needsVolumes).toBe(false);
 });
+
+test.each(['cut short', 'found damaged by a read'])(
+  'a point uploads a chunk again that was %s',
+  async (fault) => {
+    const { deps, repository, request } = preparePoint();
+    const bases = new Bases(repository, FINGERPRINT);
+    await createRestatePoint(deps, request);
+    const [digest] = await bases.storedChunks();
+    const bytes = await bases.readChunk(digest);
+    await repository.put(bases.chunkKey(digest), fault === 'cut short' ? bytes.subarray(1) : bytes.reverse());
+    if (fault !== 'cut short') {
+      const watch = watchDamage(repository);
+      await expect(new Bases(watch.repository, FINGERPRINT).readChunk(digest)).rejects.toThrow();
+      await watch.save(deps);
+    }
+
+    const again = preparePoint();
+    const copying = { ...again.request.copying, repository };
+    const { point } = await createRestatePoint(again.deps, {
+      ...again.request,
+      copying,
+      id: '01ARZ3NDEKTSV4RRFFQ69G5FAW',
+    });
+    expect(listChunks(await readBase(bases, bases.refOf(point.base)))).toContain(digest);
+    expect(await findDamagedChunks(bases, bases.refOf(point.base))).toEqual([]);
+  },
+);
 
 test.each(['snapshots', 'records'])('writes no point if its %s cannot be copied', async (part) => {
   const { deps, cluster, request } = preparePoint();
