@@ -20,7 +20,7 @@ export interface RebuildObservation extends RestateObservation {
   /** Absent if the repository holds nothing of the cluster, or could not be read. */
   readonly backedUp?: BackedUp;
   readonly ignoredRegisters?: readonly IgnoredRegister[];
-  /** The ignored registers whose version in the partitions no source has. */
+  /** The ignored registers whose earlier version in the partitions no source has. */
   readonly onlyCopies?: readonly RecoveredRegister[];
   /** It is looked for only if nodes are given up. */
   readonly lostMajority?: LostMajority | undefined;
@@ -42,10 +42,14 @@ export async function observeForRebuild(
   if (split !== undefined)
     throw refusal('E_CONTRADICTION', { message: split.message, hint: 'Then run `vlog-dr assess`.' });
   const ignoredRegisters = await findIgnoredRegisters(deps.cluster, observed);
+  const onlyCopies = await findOnlyCopies(deps, ignoredRegisters, observed.evidence, extra.dataDirs);
   const observation = {
     ...observed,
-    ignoredRegisters,
-    onlyCopies: await findOnlyCopies(deps, ignoredRegisters, observed.evidence, extra.dataDirs),
+    ignoredRegisters: ignoredRegisters.map((one) => {
+      const { onlyInBackup } = onlyCopies.find(({ key }) => key === one.key) ?? {};
+      return { ...one, ...(onlyInBackup && { onlyInBackup }) };
+    }),
+    onlyCopies,
     lostMajority: extra.stated.lost && (await observeLostMajority(deps, observed.evidence)),
   };
   if (problem === undefined) return { ...observation, ...(backedUp && { backedUp }) };

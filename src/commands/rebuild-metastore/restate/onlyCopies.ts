@@ -9,7 +9,7 @@ import {
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { adviceText, listed, listOf } from '../../../core/text.ts';
 
-/** The consent and the advice for deployments and rules whose only copy is inside the partitions. */
+/** The consent and the advice for deployments and rules whose only copy is, or was, inside the partitions. */
 
 const COPY = 'node-copy';
 
@@ -26,7 +26,13 @@ export function nameRegisters(keys: readonly ServiceKey[]): string {
   return listed(keys.map((key) => `the ${SERVICE_NOUNS[key]}`));
 }
 
-export function describeOnlyCopy({ key, detail }: RecoveredRegister): string {
+export function describeOnlyCopy({ key, detail, onlyInBackup }: RecoveredRegister): string {
+  if (onlyInBackup !== undefined)
+    return (
+      'Later registrations have replaced the partitions’ copy of the deployments, so anything that was registered ' +
+      `between the backup and the rebuild is lost. With \`--accept-loss ${SERVICE_NOUNS[key]}\`, new calls to ` +
+      `${listed(onlyInBackup)} go to the deployments of the backup, which may be outdated.`
+    );
   return listOf(
     `The partitions have the only copy of the ${SERVICE_NOUNS[key]}, and ${detail}.`,
     `With \`--accept-loss ${SERVICE_NOUNS[key]}\`, they discard it permanently.`,
@@ -37,8 +43,17 @@ export function describeOnlyCopy({ key, detail }: RecoveredRegister): string {
   ).join(' ');
 }
 
-/** The sentence begins in lower case. */
-export function adviseSaving(keys: readonly ServiceKey[]): string {
+/** Says how to avoid the consent for these registers. The sentence begins in lower case. */
+export function adviseSaving(
+  keys: readonly ServiceKey[],
+  found: readonly Pick<RecoveredRegister, 'key' | 'onlyInBackup'>[],
+): string {
+  const { onlyInBackup } = found.find(({ key }) => key === SCHEMA && keys.includes(key)) ?? {};
+  if (onlyInBackup !== undefined)
+    return (
+      `register the current release of ${listed(onlyInBackup)} with \`restate deployments register URL\`, ` +
+      `and run ${adviceText(nextCommand('rebuild-metastore', '--apply'))}`
+    );
   const command = nextCommand('rebuild-metastore', '--from-data-dir', COPY, '--apply');
   return (
     `to save ${nameRegisters(keys)}, copy the data directory of a worker node to ./${COPY} on this machine, ` +

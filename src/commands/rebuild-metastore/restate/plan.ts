@@ -5,7 +5,7 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { adviseStarting, adviseStartingFirst } from '../../../core/findings/restate/silentNodes.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
-import { isIncomplete } from '../../../core/restate/application/recoveredServices.ts';
+import { isIncomplete, needsConsent } from '../../../core/restate/application/recoveredServices.ts';
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
@@ -75,22 +75,22 @@ function recapLosses({ logs, verdict, needs }: RegistersPlan): string[] {
     // On Restate, the records in `possiblyLost` are kept.
     (discarded.length === 0 || logs.some(({ loss }) => loss.lost.length > 0)) &&
       recapLoss(logs.map(({ logId, loss }) => ({ logId, verdict, loss: { lost: loss.lost } }))),
-    discarded.length > 0 && `Loss: ${nameRegisters(discarded)} that only the partitions have.`,
+    discarded.length > 0 && `Loss: ${nameRegisters(discarded)} of which only the partitions had a copy.`,
   );
 }
 
 function adviseAfterApply({ results, services = [] }: Omit<RegistersOutcome, 'plan'>): Advice {
   if (results.some(({ writable }) => !writable))
     return '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.';
-  const unsaved = services.flatMap(({ key, isOnlyCopy }) => (isOnlyCopy ? key : []));
+  const unsaved = services.filter(needsConsent).map(({ key }) => key);
   return unsaved.length > 0
-    ? adviseSaving(unsaved)
+    ? adviseSaving(unsaved, services)
     : '`vlog-dr verify`, and then `vlog-dr backup`, because a backup holds metadata that the log-servers do not have.';
 }
 
 function adviseSavingFirst(plan: RegistersPlan): string | undefined {
   const unsaved = listDiscarded(missingFlags(plan));
-  return unsaved.length === 0 ? undefined : adviseSaving(unsaved);
+  return unsaved.length === 0 ? undefined : adviseSaving(unsaved, plan.ignoredRegisters ?? []);
 }
 
 function adviseAfterPlan(plan: RegistersPlan, typed: Typed): Advice | undefined {

@@ -6,7 +6,7 @@ import {
 } from '../../../core/restate/application/application.ts';
 import type { RecoveredRegister } from '../../../core/restate/application/recoveredServices.ts';
 import { hasFillers, liveNodes, type RestateLogResult } from '../../../core/restate/rebuild/rebuildPlan.ts';
-import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import { missingStepSchema, restartNode } from '../../../engines/restate/nodes/nodeControl.ts';
 import { checkFeatures, correctSequencers } from '../../../engines/restate/observe/corrections.ts';
@@ -85,7 +85,11 @@ export function settleSteps(
   const mayGuess = plan.guessedSequencers !== undefined || plan.logs.some(({ completed }) => completed > 0);
   const wereCorrected = () => typeof corrected.optional === 'number';
   const services = servicesSteps(now, () => tails.value);
-  const application = applicationSteps(plan, now, () => failed().length === 0);
+  const awaitsDeployments = (): boolean =>
+    (services.result() ?? []).some(
+      ({ key, isOnlyCopy, isWithheld }) => key === SCHEMA && (isOnlyCopy || isWithheld),
+    );
+  const application = applicationSteps(plan, now, () => failed().length === 0, awaitsDeployments);
   const steps: Steps<RegistersApplyInput> = [
     missing.from({
       name: 'await the nodes',
@@ -237,6 +241,7 @@ export function applicationSteps(
   plan: Draft<RegistersPlan>,
   current: (context: RegistersApplyInput) => SavedInput,
   isServing: () => boolean,
+  awaitsDeployments: () => boolean = () => false,
 ): { readonly steps: Steps<RegistersApplyInput>; result(context: RegistersApplyInput): ApplicationResult } {
   const messages = stepResult(messagesStepSchema);
   const invocations = stepResult(applicationResultSchema);
@@ -267,7 +272,8 @@ export function applicationSteps(
             'List the invocations that can never finish.',
           ).join(' '),
           isNeeded: (context) => isServing() && checksInvocations(current(context).plan),
-          run: async (context) => checkInvocations(await open(context)),
+          run: async (context) =>
+            checkInvocations(await open(context), { awaitsDeployments: awaitsDeployments() }),
         }),
     ],
     result: (context) => {

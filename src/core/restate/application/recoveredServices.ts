@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Frozen } from '../../codec/common.ts';
-import { listOf, names } from '../../text.ts';
+import { listed, listOf, names } from '../../text.ts';
 import type { ReplicaStatus } from '../evidence.ts';
 import { RULES, SCHEMA } from '../values.ts';
 import { describeMissingJsonSchemas } from './services.ts';
@@ -16,6 +16,9 @@ export function findAppliedVersion(replicas: readonly ReplicaStatus[], key: Serv
   return Math.max(0, ...replicas.map((one) => (key === SCHEMA ? one.schemaVersion : one.rulesVersion) ?? 0));
 }
 
+/** The services that only the deployments of a backup have, if nothing can show whether those are current. */
+const onlyInBackup = z.array(z.string()).min(1).exactOptional();
+
 /** A register that the partitions ignore. `stored` is 0 if the metadata store lacks it. */
 export const ignoredRegisterSchema = z.strictObject({
   key: z.enum(SERVICE_KEYS),
@@ -23,14 +26,25 @@ export const ignoredRegisterSchema = z.strictObject({
   applied: z.number().int().min(1),
   /** Present if a rebuild still withholds the deployments of a backup. `applied` is at least their version. */
   isWithheld: z.literal(true).exactOptional(),
+  /** Present in a plan that has found the partitions' copy replaced. */
+  onlyInBackup,
 });
 export type IgnoredRegister = Frozen<z.infer<typeof ignoredRegisterSchema>>;
 
 const WITHHELD =
   'The deployments of the backup receive no calls until a rebuild has compared them with those of the partitions.';
 
-export function describeIgnored({ key, stored, applied, isWithheld }: IgnoredRegister): string {
-  if (isWithheld) return WITHHELD;
+/** The partitions overwrite their copy as soon as changes have raised the store's version above theirs. */
+export function mayBeOverwritten({ stored, applied }: IgnoredRegister): boolean {
+  return stored >= applied;
+}
+
+export function describeIgnored(register: IgnoredRegister): string {
+  const { key, stored, applied, isWithheld } = register;
+  if (isWithheld)
+    return mayBeOverwritten(register)
+      ? `${WITHHELD} Later registrations may have replaced the partitions’ copy, which would then be lost.`
+      : WITHHELD;
   const noun = SERVICE_NOUNS[key];
   if (stored === applied)
     return (
@@ -49,7 +63,7 @@ export const recoveredRegisterSchema = z.object({
   /**
    * `current`: no partition has a later version than the store. `recovered`: the store has received the
    * partitions' version. `merged`: both had changes of their own. `lost`: the partitions' version was not found,
-   * and the operator gave it up.
+   * and the operator gave it up, or later registrations have replaced it.
    */
   outcome: z.enum(['current', 'recovered', 'merged', 'lost', 'unchecked']),
   /** The highest version that a partition had applied. Absent if none had. */
@@ -60,6 +74,7 @@ export const recoveredRegisterSchema = z.object({
   isOnlyCopy: z.literal(true).exactOptional(),
   /** Present if the deployments of a backup still receive no calls. */
   isWithheld: z.literal(true).exactOptional(),
+  onlyInBackup,
   /** The deployments, subscriptions and Kafka clusters of the partitions' version that a merge left out. */
   leftOut: z.array(z.string()).exactOptional(),
   withoutJsonSchemas: z.array(z.string()).exactOptional(),
@@ -68,6 +83,11 @@ export type RecoveredRegister = Frozen<z.infer<typeof recoveredRegisterSchema>>;
 
 export function isIncomplete({ outcome }: RecoveredRegister): boolean {
   return outcome === 'lost' || outcome === 'unchecked';
+}
+
+/** Whether the register was left unchanged because the operator has not accepted its loss. */
+export function needsConsent({ outcome, isOnlyCopy, onlyInBackup }: RecoveredRegister): boolean {
+  return outcome === 'unchecked' && (isOnlyCopy === true || onlyInBackup !== undefined);
 }
 
 const MERGED = {
@@ -83,7 +103,7 @@ const ENTER_AGAIN = {
 } as const;
 
 export function describeRecovered(register: RecoveredRegister): string[] {
-  const { key, outcome, detail, isOnlyCopy, leftOut = [], withoutJsonSchemas } = register;
+  const { key, outcome, detail, isOnlyCopy, onlyInBackup, leftOut = [], withoutJsonSchemas } = register;
   const noun = SERVICE_NOUNS[key];
   return listOf(
     outcome === 'recovered' && `The ${noun} were recovered from ${detail}.`,
@@ -91,11 +111,15 @@ export function describeRecovered(register: RecoveredRegister): string[] {
     leftOut.length > 0 && `These earlier entries were left out: ${names(leftOut)}.`,
     outcome === 'lost' &&
       `NOT RECOVERED: the ${noun} that the partitions used, because ${detail}. ${ENTER_AGAIN[key]}`,
+    onlyInBackup &&
+      (outcome === 'lost'
+        ? `New calls to ${listed(onlyInBackup)} go to the deployments of the backup, which may be outdated.`
+        : `NOT RECOVERED: the ${noun} that the partitions used, because ${detail}.`),
     isOnlyCopy &&
       `NOT RECOVERED YET: the ${noun} that the partitions use, because ${detail}. ` +
-        `The partitions still have them. Do not change the ${noun} until they are recovered.`,
+        `Do not change the ${noun} until they are recovered, because changes can overwrite the partitions’ copy.`,
     outcome === 'unchecked' &&
-      !isOnlyCopy &&
+      !needsConsent(register) &&
       `NOT CHECKED: whether the partitions have later ${noun} (${detail}). ` +
         `Run \`vlog-dr assess\` before you change the ${noun}.`,
     register.isWithheld && WITHHELD,

@@ -31,6 +31,37 @@ export function listEntryNames(schema: Fields): string[] {
   ].sort();
 }
 
+function listServices(deployment: Fields): Fields[] {
+  return listOf(deployment.services).map(recordIn);
+}
+
+/** Maps each service to the deployment that receives its new calls, which has its highest revision. */
+function findRoutes(schema: Fields): Map<string, string> {
+  const services = listOf(schema.deployments_v2)
+    .map(recordIn)
+    .flatMap((one) => listServices(one).map(({ name, revision }) => ({ name, revision, id: one.id })))
+    .sort((a, b) => Number(a.revision) - Number(b.revision));
+  return new Map(services.map(({ name, id }) => [String(name), String(id)]));
+}
+
+/** Lists the services of `schema` that `other` lacks. */
+export function listServicesBeyond(schema: Fields, other: Fields): string[] {
+  const known = findRoutes(other);
+  return [...findRoutes(schema).keys()].filter((name) => !known.has(name)).sort();
+}
+
+/** An earlier release that returned alone would receive the new calls to every service that the store lacks. */
+function withLatestReleases(stored: Fields, applied: Fields, pinned: ReadonlySet<string>): Set<string> {
+  const [own, latest] = [findRoutes(stored), findRoutes(applied)];
+  const deployments = listOf(applied.deployments_v2).map(recordIn);
+  const ids = new Set(pinned);
+  // The loop also visits the ids that it adds.
+  for (const id of ids)
+    for (const { name } of deployments.filter((one) => one.id === id).flatMap(listServices))
+      if (!own.has(String(name))) ids.add(latest.get(String(name)) ?? id);
+  return ids;
+}
+
 /**
  * Adds the partitions' deployments to which invocations are pinned. Any other entry may have been retired on
  * purpose, and a subscription that was created again would deliver each event twice.
@@ -39,17 +70,18 @@ export function mergeSchemas(stored: Fields, applied: Fields, pinned: ReadonlySe
   // An entry cannot be converted, because the layout of the compact encoding names only some of its fields.
   if (stored.isCompact !== applied.isCompact) return stored;
   const own = listOf(stored.deployments_v2).map(recordIn);
+  const retained = withLatestReleases(stored, applied, pinned);
   const added = listOf(applied.deployments_v2)
     .map(recordIn)
-    .filter(({ id }) => pinned.has(String(id)) && own.every((one) => one.id !== id));
-  const addedServices = added.flatMap(({ services }) => listOf(services).map(recordIn));
+    .filter(({ id }) => retained.has(String(id)) && own.every((one) => one.id !== id));
+  const addedServices = added.flatMap(listServices);
   // New calls go to the highest revision of a service, which must remain that of the store.
   const raise = (service: Fields): Fields => {
     const rivals = addedServices.filter(({ name }) => name === service.name);
     const highest = Math.max(0, ...rivals.map(({ revision }) => Number(revision)));
     return { ...service, revision: BigInt(Number(service.revision) + highest) };
   };
-  const raised = own.map((one) => ({ ...one, services: listOf(one.services).map(recordIn).map(raise) }));
+  const raised = own.map((one) => ({ ...one, services: listServices(one).map(raise) }));
   return { ...stored, deployments_v2: [...added, ...raised] };
 }
 

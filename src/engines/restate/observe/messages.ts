@@ -172,10 +172,16 @@ async function append(
 
 const QUERYING = { forMs: 20_000, everyMs: 500 };
 
-export async function checkInvocations(messenger: Messenger): Promise<ApplicationResult> {
+/** With `awaitsDeployments`, a later rebuild may still recover a missing deployment, so none counts as lost. */
+export async function checkInvocations(
+  messenger: Messenger,
+  { awaitsDeployments = false }: { readonly awaitsDeployments?: boolean } = {},
+): Promise<ApplicationResult> {
   const { cluster, clock, plan } = messenger;
   try {
-    const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(cluster));
+    const pinned = awaitsDeployments
+      ? []
+      : await retry(clock, QUERYING, () => listPinnedToLostDeployments(cluster));
     const calls = hasFillers(plan) ? await settleCalls(messenger) : { resent: 0, unanswered: [] };
     if (hasFillers(plan)) await removeProbes(messenger);
     const forgottenCalls = hasFillers(plan)
@@ -192,7 +198,8 @@ export async function checkInvocations(messenger: Messenger): Promise<Applicatio
     }
     return {
       resentResults: calls.resent,
-      stuckInvocations: [...stuck.values()],
+      ...((stuck.size > 0 || !awaitsDeployments) && { stuckInvocations: [...stuck.values()] }),
+      ...(awaitsDeployments && { invocationsUnchecked: 'the deployments are not recovered yet' }),
       ...(forgottenCalls.length > 0 && { forgottenCalls }),
     };
   } catch (error) {

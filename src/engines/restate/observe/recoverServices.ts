@@ -4,6 +4,7 @@ import type { RegisterValue } from '../../../core/registerSet.ts';
 import {
   findAppliedVersion,
   type IgnoredRegister,
+  needsConsent,
   type RecoveredRegister,
   SERVICE_KEYS,
   type ServiceKey,
@@ -18,7 +19,13 @@ import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
 import type { Fields } from '../format/flexbuffers.ts';
 import { listWithoutJsonSchemas } from '../format/jsonSchemas.ts';
-import { findNewestEntry, listEntryNames, mergeRuleBooks, mergeSchemas } from '../format/mergeServices.ts';
+import {
+  findNewestEntry,
+  listEntryNames,
+  listServicesBeyond,
+  mergeRuleBooks,
+  mergeSchemas,
+} from '../format/mergeServices.ts';
 import { decodeSchema, emptySchema, SERVICE_CODECS } from '../format/schemaRegister.ts';
 import { RETRYING } from '../registers/patch.ts';
 import { type AppliedCopy, AppliedSearch, type SearchScope } from './appliedServices.ts';
@@ -87,7 +94,7 @@ export async function planServices(
   );
 }
 
-/** Returns the ignored registers of a running cluster whose version in the partitions no source has. */
+/** Returns the ignored registers of a running cluster whose earlier version in the partitions no source has. */
 export async function findOnlyCopies(
   context: RestateContext,
   ignored: readonly IgnoredRegister[],
@@ -103,7 +110,7 @@ export async function findOnlyCopies(
     mayDiscard: [],
     withheld: findWithheld(sets)?.value,
   });
-  return changes.flatMap(({ result }) => (result.isOnlyCopy ? result : []));
+  return changes.flatMap(({ result }) => (needsConsent(result) ? result : []));
 }
 
 function unchecked(key: ServiceKey, detail: string): ServiceChange {
@@ -166,6 +173,23 @@ async function planRegister(
     (key === SCHEMA ? await completeJsonSchemas(owner, copy.value, withheld ?? register) : copy.value).bytes,
   );
   if (found === undefined) return unchecked(key, `the register in ${copy.from} is in an unknown encoding`);
+  const merge = (retained: ReadonlySet<string>, result: Omit<RecoveredRegister, 'key'>): ServiceChange => {
+    const merged = mergeSchemas(stored, found, retained);
+    const included = new Set(listEntryNames(merged));
+    return change(merged, {
+      ...result,
+      leftOut: listEntryNames(found).filter((name) => !included.has(name)),
+    });
+  };
+
+  if (copy.isUnconfirmed) {
+    const detail = 'later registrations have replaced that copy';
+    const onlyInBackup = listServicesBeyond(found, stored);
+    const doubt = { detail, ...(onlyInBackup.length > 0 && { onlyInBackup }) };
+    if (onlyInBackup.length > 0 && !input.mayDiscard.includes(key))
+      return { before, result: { key, outcome: 'unchecked', ...doubt } };
+    return merge(new Set(listEntryNames(found)), { outcome: 'lost', ...doubt });
+  }
 
   // An entry that is newer than all of the partitions' entries was either added to the outdated register, or
   // removed before the partitions logged theirs. Only the time of that record distinguishes the two.
@@ -179,10 +203,7 @@ async function planRegister(
   const pinned = await retry(clock, QUERYING, () => listPinnedToLostDeployments(cluster));
   // The operator could not see the withheld deployments, and so has not retired any of them.
   const retained = rival ? listEntryNames(found) : pinned.map(({ deployment }) => deployment);
-  const merged = mergeSchemas(stored, found, new Set(retained));
-  const included = new Set(listEntryNames(merged));
-  const leftOut = listEntryNames(found).filter((name) => !included.has(name));
-  return change(merged, { outcome: 'merged', detail: copy.from, leftOut });
+  return merge(new Set(retained), { outcome: 'merged', detail: copy.from });
 }
 
 /**
@@ -206,19 +227,29 @@ interface Versions {
   readonly rival: RegisterValue | undefined;
 }
 
+interface EarlierCopy extends AppliedCopy {
+  /** Set for the deployments of a backup if nothing can show any more whether the partitions had later ones. */
+  readonly isUnconfirmed?: true;
+}
+
 /** Finds the value with which the store's register must be compared. */
 async function findCopy(
   search: AppliedSearch,
   { applied, stored, rival }: Versions,
-): Promise<AppliedCopy | undefined> {
+): Promise<EarlierCopy | undefined> {
   const backedUp = rival && { value: rival, from: 'the backup' };
   if (rival !== undefined && rival.version >= applied) return backedUp;
   const copy = (await search.inFiles()) ?? (await search.inLogs());
   if (copy === undefined || backedUp === undefined) return copy;
   // A new registration may have overtaken the partitions' version, and then only the backup has the earlier entries.
-  const isOvertaken = isDeepStrictEqual(
-    listEntryNames(decodeSchema(copy.value.bytes) ?? {}),
+  const listNames = ({ bytes }: RegisterValue): string[] => listEntryNames(decodeSchema(bytes) ?? {});
+  const [inCopy, inBackup, inStore] = [
+    listNames(copy.value),
+    listNames(backedUp.value),
     listEntryNames(stored),
-  );
-  return isOvertaken ? backedUp : copy;
+  ];
+  const isOvertaken =
+    isDeepStrictEqual(inCopy, inStore) ||
+    inCopy.some((name) => inStore.includes(name) && !inBackup.includes(name));
+  return isOvertaken ? { ...backedUp, isUnconfirmed: true } : copy;
 }

@@ -1,6 +1,6 @@
 import { nextCommand, shellText } from '../../../commandLine.ts';
 import { grouped } from '../../../compare.ts';
-import { describeIgnored } from '../../../restate/application/recoveredServices.ts';
+import { describeIgnored, mayBeOverwritten } from '../../../restate/application/recoveredServices.ts';
 import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
 import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts';
@@ -206,8 +206,11 @@ const servicesMissing: Check<RestateState> = ({ ignoredRegisters }) =>
     : {
         code: 'SERVICES_MISSING',
         message:
-          `${ignoredRegisters.map(describeIgnored).join(' ')} No state is lost. ` +
-          '`vlog-dr rebuild-metastore` recovers the partitions’ version, and keeps later registrations.',
+          `${ignoredRegisters.map(describeIgnored).join(' ')} ` +
+          (ignoredRegisters.some(mayBeOverwritten)
+            ? '`vlog-dr rebuild-metastore` shows what can be recovered, and keeps later registrations.'
+            : '`vlog-dr rebuild-metastore` recovers the partitions’ version, and keeps later registrations. ' +
+              'Run it before further changes, which can overwrite that version.'),
         next: REBUILD,
       };
 

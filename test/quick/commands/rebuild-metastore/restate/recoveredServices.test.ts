@@ -1,7 +1,12 @@
 import { describe, expect, test } from 'vitest';
+import { describeOnlyCopy } from '../../../../../src/commands/rebuild-metastore/restate/onlyCopies.ts';
 import { servicesSteps } from '../../../../../src/commands/rebuild-metastore/restate/services.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../../../src/core/registerSet.ts';
+import {
+  describeIgnored,
+  describeRecovered,
+} from '../../../../../src/core/restate/application/recoveredServices.ts';
 import { PARTITIONS, SCHEMA, WITHHELD_SCHEMA } from '../../../../../src/core/restate/values.ts';
 import { encodePartitionTable } from '../../../../../src/engines/restate/format/encode.ts';
 import { encodeFlexbuffers } from '../../../../../src/engines/restate/format/flexbuffers.ts';
@@ -24,11 +29,11 @@ const LOGGED_AT = 50;
 const DISCARD = ['--accept-loss deployments'];
 
 /** Releases of one service, each with the time of its registration. */
-function schema(version: number, releases: Record<string, number> = {}) {
+function schema(version: number, releases: Record<string, number> = {}, name = 'shop') {
   const deployments = Object.entries(releases).map(([id, at], index) => ({
     id,
     created_at: BigInt(at),
-    services: [{ name: 'shop', revision: BigInt(index + 1) }],
+    services: [{ name, revision: BigInt(index + 1) }],
   }));
   return { ...emptySchema(version), deployments_v2: deployments };
 }
@@ -114,6 +119,11 @@ describe('a rebuild', () => {
     },
   );
 
+  test('does not send new calls to an earlier release because an invocation is pinned to it', async () => {
+    const { recover } = setUp(schema(1, { d: 90 }, 'mail'), [schema(5, { a: 10, b: 20, c: 30 })]);
+    expect(await recover()).toMatchObject({ outcome: 'merged', revisions: 'b2 c3 d1', leftOut: ['a'] });
+  });
+
   test('leaves the deployments alone if the partitions use them', async () => {
     expect(await setUp(schema(5, { a: 10, b: 20 })).recover()).toMatchObject({
       outcome: 'current',
@@ -188,14 +198,7 @@ describe('the withheld deployments of a backup', () => {
       'merged',
       'a1 b2 c3',
     ],
-    [
-      'were overtaken by a later release',
-      OLD,
-      schema(5, { c: 90 }),
-      [schema(5, { c: 90 })],
-      'merged',
-      'a1 c2',
-    ],
+    ['were overtaken by a later release', OLD, schema(5, { c: 90 }), [schema(5, { c: 90 })], 'lost', 'a1 c2'],
     ['were left behind by a killed run', OLD, schema(2_000_000, { b: 20 }), [], 'current', 'b1'],
   ])('are resolved without a consent if they %s', async (_, backedUp, stored, logged, outcome, revisions) => {
     const { recover, findIgnored } = withhold(backedUp, stored, logged);
@@ -208,6 +211,37 @@ describe('the withheld deployments of a backup', () => {
     const { recover } = withhold(OLD, undefined, []);
     expect(await recover()).toMatchObject({ outcome: 'unchecked', isWithheld: true, version: undefined });
     expect(await recover(undefined, DISCARD)).toMatchObject({ outcome: 'lost', revisions: 'a1' });
+  });
+
+  test.each([
+    ['another service', schema(5, { c: 90 }, 'mail'), 'a1 c1'],
+    ['a release that was removed again', schema(5), 'a1'],
+  ])("need a consent if %s has replaced the partitions' copy", async (_, stored, revisions) => {
+    const { recover, store } = withhold(OLD, stored, [stored]);
+    const kept = await recover();
+    expect(kept).toMatchObject({
+      outcome: 'unchecked',
+      isWithheld: true,
+      onlyInBackup: ['shop'],
+      version: 5,
+    });
+    expect(store.has(WITHHELD_SCHEMA)).toBe(true);
+    expect(describeOnlyCopy(kept)).toMatch(/new calls to shop go to .* may be outdated/);
+    const released = await recover(undefined, DISCARD);
+    expect(released).toMatchObject({ outcome: 'lost', revisions });
+    expect(describeRecovered(released).join(' ')).toMatch(/New calls to shop go to .* may be outdated/);
+  });
+
+  test('need that consent even if the partitions are one registration behind the store', async () => {
+    const { recover } = withhold(OLD, schema(6, { c: 90, d: 95 }, 'mail'), [schema(5, { c: 90 }, 'mail')]);
+    expect(await recover()).toMatchObject({ outcome: 'unchecked', onlyInBackup: ['shop'] });
+  });
+
+  test("are reported with a doubt once registrations have reached the partitions' version", async () => {
+    const describeAt = async (version: number) =>
+      (await withhold(OLD, schema(version, { c: 90 })).findIgnored()).map(describeIgnored).join(' ');
+    expect(await describeAt(4)).not.toContain('may have replaced');
+    expect(await describeAt(5)).toContain('may have replaced');
   });
 
   test('come into force if the partitions have no copy, as on Restate 1.6', async () => {
