@@ -228,7 +228,7 @@ interface Versions {
 }
 
 interface EarlierCopy extends AppliedCopy {
-  /** Set for the deployments of a backup if nothing can show any more whether the partitions had later ones. */
+  /** Set for the deployments of a backup if the partitions have overwritten the copy that could have confirmed them. */
   readonly isUnconfirmed?: true;
 }
 
