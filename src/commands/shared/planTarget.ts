@@ -23,6 +23,7 @@ import type { Plan } from '../../plans/plan.ts';
 import { handOverRuns } from '../../runs/directory.ts';
 import type { Journal } from '../../runs/journal.ts';
 import type { RunStore } from '../../runs/store.ts';
+import type { RegistersPlan } from '../rebuild-metastore/restate/schema.ts';
 import { openEvidence } from './openEvidence.ts';
 import { isRestatePlan } from './restatePlanHead.ts';
 
@@ -99,7 +100,14 @@ async function assertRebuildAllowed(
 ): Promise<void> {
   if (plan.kind !== 'rebuild-registers') return;
   const { assertMayBeRebuilt } = await import('../../engines/restate/moments/lineage/replacement.ts');
-  await assertMayBeRebuilt(connection, evidence);
+  const assumption = await assertMayBeRebuilt(connection, evidence);
+  // The repository may have become unavailable since the plan was reviewed.
+  if (
+    assumption !== undefined &&
+    connection.fingerprint !== undefined &&
+    !(plan as RegistersPlan).assumptions.includes(assumption)
+  )
+    connection.reporter.warn(`This run assumes: ${assumption}`);
 }
 
 async function assertTargetAgrees(

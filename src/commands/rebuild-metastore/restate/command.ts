@@ -19,7 +19,7 @@ import type { RestateExtra, RestateObservation } from '../../../engines/restate/
 import { finishPlan } from '../../../plans/flow.ts';
 import type { App } from '../../shared/app.ts';
 import type { RegistersConsent } from './consent.ts';
-import { assertNotSealed, observeForRebuild } from './observe.ts';
+import { assertNotSealed, observeForRebuild, withObservedFingerprint } from './observe.ts';
 import { planRegisters, registersKind } from './plan.ts';
 import type { NewEtcd, RegistersPlan } from './schema.ts';
 
@@ -42,7 +42,8 @@ export async function rebuildRegisters(
   refuseOthers(options);
   const stated = statedIn(app, options);
   const evidence = evidenceFrom(app, options);
-  await assertMayBeRebuilt(connection, evidence);
+  // This comes first, because an observation calls the partitions.
+  let ifNotReplaced = await assertMayBeRebuilt(connection, evidence);
   const stage = app.reporter.stage('querying every node');
   const extra = { ...evidence, stated };
   const observation = await observeForRebuild(connection, extra, newEtcd && remains);
@@ -50,6 +51,8 @@ export async function rebuildRegisters(
   stage.done(
     `${answering.length} of ${plural(observation.nodes.length, 'node')} ${inflect(answering.length, 'answers', 'answer')}`,
   );
+  if (connection.fingerprint === undefined)
+    ifNotReplaced = await assertMayBeRebuilt(withObservedFingerprint(connection, observation), evidence);
   await assertNotSealed(connection, observation);
   if (newEtcd === undefined) {
     assertExamined(observation.store);
@@ -73,6 +76,7 @@ export async function rebuildRegisters(
     stated,
     consent: registersConsent(options),
     newEtcd,
+    ifNotReplaced,
   });
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
 }

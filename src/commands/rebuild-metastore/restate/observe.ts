@@ -5,8 +5,9 @@ import type {
   RecoveredRegister,
 } from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
+import { identify } from '../../../core/restate/nodes/nodeTable.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
-import { findSealedProduction } from '../../../engines/assess/restate/moves.ts';
+import { findReplacement, findSealedProduction } from '../../../engines/assess/restate/moves.ts';
 import { observeLostMajority } from '../../../engines/restate/archive/lostMajority.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import type { RestateContext } from '../../../engines/restate/context.ts';
@@ -57,12 +58,22 @@ export async function observeForRebuild(
   return { ...observation, damaged: [...observation.damaged, unread] };
 }
 
-/** A rebuild would reopen the logs of a production that a switchover has sealed. */
+/** A configuration need not name a fingerprint, but the repository knows a cluster by nothing else. */
+export function withObservedFingerprint<T extends RestateContext>(
+  context: T,
+  { evidence }: RestateObservation,
+): T {
+  const fingerprint = context.fingerprint ?? identify(evidence).identity?.fingerprint;
+  return fingerprint === undefined ? context : { ...context, fingerprint };
+}
+
+/** A rebuild would reopen the logs of a production that a switchover has sealed, or whose standby is being promoted. */
 export async function assertNotSealed(
   context: RestateContext,
   observation: RestateObservation,
 ): Promise<void> {
-  const [sealed] = (await findSealedProduction(context, observation)) ?? [];
+  const named = withObservedFingerprint(context, observation);
+  const sealed = (await findSealedProduction(named, observation))?.[0] ?? (await findReplacement(named));
   if (sealed !== undefined)
     throw refusal('E_WRONG_CLUSTER', {
       message: sealed.message,

@@ -21,9 +21,11 @@ import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
 import { registersText, verdictText, writtenText } from './text.ts';
 
-export function planRegisters(input: RegistersPlanInput) {
+/** `ifNotReplaced` is the assumption to state if the repository could not show whether the cluster was replaced. */
+export function planRegisters(input: RegistersPlanInput & { readonly ifNotReplaced?: string | undefined }) {
   const { plan, values } = draftRegisters(input);
-  return { plan: completePlan(plan, registersSteps), values };
+  const assumptions = listOf(input.ifNotReplaced, ...plan.assumptions);
+  return { plan: completePlan({ ...plan, assumptions }, registersSteps), values };
 }
 
 export const registersKind: RestatePlanKind<RegistersPlan> = {

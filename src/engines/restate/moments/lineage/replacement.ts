@@ -2,6 +2,7 @@ import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
 import { listOf } from '../../../../core/text.ts';
 import { describeCluster, findLineage, type Lineage } from '../../../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
+import { unlessSigned } from '../../../../repository/signed/keyless.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
 import {
   AmbiguousHistory,
@@ -133,14 +134,31 @@ export async function assertNotReplaced(
 }
 
 /**
- * A rebuild would let a replaced cluster call the deployments beside its replacement. An unreadable repository must
- * not prevent a rebuild, whose plan reports it. Without the backups, a restore counts as a rehearsal.
+ * A rebuild would let a replaced cluster call the deployments beside its replacement. A missing or unreadable
+ * repository must not prevent a rebuild, so this then returns the assumption that the plan has to state. Without the
+ * backups, a restore counts as a rehearsal.
  */
 export async function assertMayBeRebuilt(
   connection: RestateConnection,
   { useRepository }: { readonly useRepository: boolean },
-): Promise<void> {
-  await orUnreadable(() => assertNotReplaced(connection, { onlyIfPromoted: !useRepository }));
+): Promise<string | undefined> {
+  const { backups, fingerprint } = connection;
+  if (backups === undefined) return assumeNotReplaced('no repository is configured');
+  if (fingerprint === undefined) return assumeNotReplaced('its fingerprint is unknown');
+  const { value: isKnown, problem } = await orUnreadable(async () => {
+    await assertNotReplaced(connection, { onlyIfPromoted: !useRepository });
+    return (await unlessSigned(backups.list(fingerprint))).length > 0;
+  });
+  if (problem !== undefined) return assumeNotReplaced(`the repository cannot be read (${problem})`);
+  return isKnown ? undefined : assumeNotReplaced(`${backups.repository.url} has no backup of it`);
+}
+
+function assumeNotReplaced(reason: string): string {
+  return (
+    `No restore or standby has replaced this cluster. This could NOT be checked, because ${reason}. ` +
+    'If a replacement runs, both clusters accept writes that the other never sees, and both call the same ' +
+    'deployments, so invocations can run twice.'
+  );
 }
 
 function clusterReplaced(connection: RestateConnection, replacement: bigint): DrError {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { rebuildRegisters } from '../../../../../src/commands/rebuild-metastore/restate/command.ts';
 import { openPlanTarget } from '../../../../../src/commands/shared/planTarget.ts';
+import { PortError } from '../../../../../src/core/errors.ts';
 import type { RegisterSet } from '../../../../../src/core/registerSet.ts';
 import { CHAINS } from '../../../../../src/core/restate/values.ts';
 import { encodeChains } from '../../../../../src/engines/restate/format/encode.ts';
@@ -31,12 +32,15 @@ function connect(setup: SampleArchive, registers: RegisterSet) {
 }
 
 /** Runs the command up to the point where it has a plan. */
-function rebuild(setup: SampleArchive, registers = registersOfThree(), usesBackup = true) {
+function rebuild(setup: SampleArchive, registers = registersOfThree(), usesBackup = true, overrides = {}) {
   const app = {
     ...context,
     absolute: (path: string) => path,
-    planTarget: () => {
-      throw new Error(PLANNED);
+    planTarget: () => ({ nameMetaStore: () => 'the store' }),
+    out: {
+      result: (plan: object) => {
+        throw Object.assign(new Error(PLANNED), { plan });
+      },
     },
   };
   const absent = () => undefined;
@@ -44,7 +48,9 @@ function rebuild(setup: SampleArchive, registers = registersOfThree(), usesBacku
     ...{ refuse: absent, text: absent, parsed: absent, count: absent, texts: () => [], list: () => [] },
     flag: (name: string) => name === 'backup' && usesBackup,
   };
-  return rebuildRegisters(app, connect(setup, registers), options, { command: 'rebuild-metastore' });
+  return rebuildRegisters(app, { ...connect(setup, registers), ...overrides }, options, {
+    command: 'rebuild-metastore',
+  });
 }
 
 function sealed(permanent: boolean) {
@@ -98,4 +104,41 @@ test('a rebuild that was planned earlier is refused once the cluster has been re
 
 test('a rebuild accepts a cluster that still runs beside a rehearsal', async () => {
   await expect(rebuild(await replaceCluster())).rejects.toThrow(PLANNED);
+});
+
+async function promote(setup: SampleArchive): Promise<SampleArchive> {
+  await writePromotion(setup.repository, {
+    fingerprint: String(FINGERPRINT),
+    successor: '8',
+    promotedAt: 200,
+  });
+  return setup;
+}
+
+test('a rebuild refuses a production whose promoted standby has no backup yet', async () => {
+  const setup = await promote(new SampleArchive(undefined, FINGERPRINT));
+  await expect(rebuild(setup)).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
+});
+
+test('a rebuild finds the replacement even if the configuration has no fingerprint', async () => {
+  const setup = await promote(await replaceCluster());
+  await expect(rebuild(setup, undefined, true, { fingerprint: undefined })).rejects.toMatchObject({
+    code: 'E_WRONG_CLUSTER',
+  });
+});
+
+test('a plan says so if it could not check for a replacement', async () => {
+  const setup = new SampleArchive(undefined, FINGERPRINT);
+  const findDoubt = async (overrides = {}) => {
+    const { plan } = await rebuild(setup, undefined, false, overrides).catch((error) => error);
+    return plan.assumptions.find((one: string) => one.includes('has replaced this cluster'));
+  };
+  expect(await findDoubt({ backups: undefined })).toMatch(/no repository is configured.*same deployments/);
+  expect(await findDoubt()).toContain('has no backup of it');
+  await setup.addSet(1, 'store', 'lab');
+  expect(await findDoubt()).toBeUndefined();
+  setup.repository.list = () => {
+    throw new PortError('unavailable', { subject: 'repository', message: 'no reply' });
+  };
+  expect(await findDoubt()).toMatch(/cannot be read.*no reply/);
 });
