@@ -113,6 +113,20 @@ export class RepositoryFull extends PortError {
   override readonly hint = `The repository is full. ${FREE_SPACE}`;
 }
 
+/** The store lacks conditional writes, so nothing is written to the repository in it. */
+export class UnsuitableStore extends PortError {
+  constructor(url: string, fault: 'ignores' | 'rejects', cause?: PortError) {
+    super('denied', {
+      subject: url,
+      message:
+        `the store ${fault} conditional writes, so it cannot hold a repository: ` +
+        "one writer could overwrite another writer's backup",
+      hint: 'Use a store that supports conditional writes. Copy any existing repository to it.',
+      cause,
+    });
+  }
+}
+
 /**
  * The running version of the engine does not offer this call. The error's kind is `notFound`, so callers that
  * can do without the call need no special case.

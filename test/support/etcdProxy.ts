@@ -11,8 +11,9 @@ import { request } from 'undici';
  *   - `loseRequest`: drops it.
  *   - `delay`: disconnects the sender and holds the request until `release`.
  *   - `leaderChanged`: rejects it, as etcd does at the end of an election.
+ *   - `full`: forwards it and answers "database space exceeded", as etcd does for the write that fills it.
  */
-export type Fate = 'answer' | 'loseAnswer' | 'loseRequest' | 'delay' | 'leaderChanged';
+export type Fate = 'answer' | 'loseAnswer' | 'loseRequest' | 'delay' | 'leaderChanged' | 'full';
 
 /** A fault-injecting proxy between a client and one etcd member. */
 export class EtcdProxy {
@@ -61,6 +62,13 @@ export class EtcdProxy {
     const fate = await this.fateOf(path, body);
     if (fate === 'leaderChanged') {
       outgoing.writeHead(503).end(JSON.stringify({ code: 14, message: 'etcdserver: leader changed' }));
+      return;
+    }
+    if (fate === 'full') {
+      await (await send()).body.dump();
+      outgoing
+        .writeHead(429)
+        .end(JSON.stringify({ code: 8, message: 'etcdserver: mvcc: database space exceeded' }));
       return;
     }
     if (fate === 'delay')

@@ -6,6 +6,7 @@ import {
   NotOffered,
   type PortError,
   UnknownVersion,
+  UnsuitableStore,
 } from '../../core/errors.ts';
 import { REGISTER_DAMAGED } from '../../log/client/chainView.ts';
 import { isFileError } from '../../system/durableFile.ts';
@@ -102,6 +103,7 @@ function fromPort(error: PortError): DrError {
 function codeOf(error: PortError): ErrorCode {
   if (error instanceof NotOffered) return 'E_VERSION_TOO_OLD';
   if (error instanceof UnknownVersion) return 'E_UNKNOWN_VERSION';
+  if (error instanceof UnsuitableStore) return 'E_REPOSITORY_UNSAFE';
   switch (error.failure) {
     case 'unavailable':
       return UNAVAILABLE[originOf(error) ?? 'logServer'];

@@ -1,6 +1,7 @@
 import type { Config, RepositoryConfig, RestateConfig } from '../../config/config.ts';
 import { DrError, isPortError, type PortError } from '../../core/errors.ts';
-import { type BackendOptions, openBackend } from '../../repository/backends/schemes.ts';
+import { type BackendOptions, openBackend, repositoryScheme } from '../../repository/backends/schemes.ts';
+import { requireConditionalWrites } from '../../repository/conditionalWrites.ts';
 import { withoutForeignNames } from '../../repository/layout.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
@@ -31,30 +32,47 @@ export async function openConfiguredRepository(
     source,
   }: Pick<Config, 'repository' | 'stateDir' | 'source'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
-  { reporter, interrupt, clock }: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock'>,
+  context: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock' | 'create' | 'isClient'>,
 ): Promise<Repository | undefined> {
   if (repository === undefined) return undefined;
-  const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt };
+  const { reporter, interrupt, clock } = context;
+  const isForBackup = context.create && context.isClient !== true;
+  const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt, isForBackup };
   const { url, keys } = repository;
   if (keys === undefined || source === undefined)
     return keyless(await openRepositoryAt(request, create, reporter));
   const { openWithCurrentKeys } = await import('./keyWatch.ts');
-  const backend = withoutForeignNames(await openStore(request, create, reporter));
+  const backend = await openRepositoryStore(request, create, reporter);
   return await openWithCurrentKeys({ backend, url, keys, source, clock, reporter });
 }
 
 export type RepositoryToOpen = RepositoryConfig &
-  Pick<BackendOptions, 'firstAnswerMs' | 'stateDir' | 'isReadOnly' | 'interrupt'>;
+  Pick<BackendOptions, 'firstAnswerMs' | 'stateDir' | 'isReadOnly' | 'interrupt'> & {
+    /** An unsuitable store is then refused at once, because a backup of an idle cluster may write nothing. */
+    readonly isForBackup?: boolean;
+  };
 
 export async function openRepositoryAt(
   config: RepositoryToOpen,
   create: boolean,
   reporter?: Reporter,
 ): Promise<Repository> {
-  const repository = withoutForeignNames(await openStore(config, create, reporter));
+  const repository = await openRepositoryStore(config, create, reporter);
   if (config.keys === undefined) return repository;
   const { signedRepository } = await import('./signing.ts');
   return await signedRepository(repository, config.keys, reporter);
+}
+
+async function openRepositoryStore(
+  config: RepositoryToOpen,
+  create: boolean,
+  reporter?: Reporter,
+): Promise<Repository> {
+  const store = await openStore(config, create, reporter);
+  // A directory needs no test, because a hard link never replaces a file.
+  if (repositoryScheme(config.url) === 'file') return withoutForeignNames(store);
+  const tested = await requireConditionalWrites(store, { testsNow: config.isForBackup === true });
+  return withoutForeignNames(from('repository', tested));
 }
 
 /** Opens a place for any objects, such as Restate's snapshot destination, without signing or encryption. */

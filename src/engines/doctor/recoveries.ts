@@ -98,8 +98,10 @@ async function checkTemporaryNode({ backups, fingerprint }: RestateConnection): 
   const archive = new RecordArchive(backups.repository, fingerprint);
   if ((await ignorePortError(() => archive.isEmpty())) !== false) return [];
   const check = 'Program for a temporary Restate node';
-  const { serverProgram } = await import('../restate/nodes/local.ts');
-  return [preventing(await runCheck(check, async () => passed(check, await serverProgram())), 'objects')];
+  const { checkServerProgram } = await import('../restate/nodes/local.ts');
+  return [
+    preventing(await runCheck(check, async () => passed(check, await checkServerProgram())), 'objects'),
+  ];
 }
 
 function runCheck(check: string, run: () => Promise<DoctorCheck>): Promise<DoctorCheck> {

@@ -4,7 +4,7 @@ import { METASTORE_FORMS, metaStoreAt } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
 import { Descriptors } from '../../core/codec/descriptor.ts';
 import { ensembleRule } from '../../core/durability.ts';
-import { DrError, isPortError } from '../../core/errors.ts';
+import { DrError, isPortError, UnsuitableStore } from '../../core/errors.ts';
 import type { ServerId } from '../../core/ids.ts';
 import { ENSEMBLE_LOCATION } from '../../core/native/ensemble.ts';
 import { FileChainCache } from '../../log/chainCacheFile.ts';
@@ -23,7 +23,7 @@ import { withInheritance } from '../../repository/native/inheritance/view.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { from, openedFrom } from '../../system/origin.ts';
-import { type Reporter, silentReporter } from '../../system/ports.ts';
+import { silentReporter } from '../../system/ports.ts';
 import { openClientRepository } from '../common/clientRepository.ts';
 import { credentialsNow, etcdOptions, warnOfRenewal, zooKeeperOptions } from '../common/credentials.ts';
 import { type ConnectOptions, openConfiguredRepository } from '../common/openRepository.ts';
@@ -56,7 +56,7 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   const credentials = credentialsNow(config.credentials, warnOfRenewal(context.reporter));
   const [{ logServers, locations, ensemble }, metaStore, found] = await Promise.all([
     openStores(config, credentials, context),
-    openMetaStore(config, credentials, context.reporter),
+    openMetaStore(config, credentials, context),
     context.isClient
       ? openClientRepository(config, context)
       : openConfiguredRepository(config, false, context),
@@ -73,8 +73,11 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
   if (context.create && repository && config.repository?.mode !== 'required')
     await rememberRepository(repository.url, config.stateDir);
   const snapshots = repository && new Snapshots({ repository, clusterId, clock, random, writtenBy });
-  // If this fails, the binding below reports the reason.
-  if (isNew) await snapshots?.ensureRepositoryIdentity().catch(() => {});
+  // The binding below reports any other failure.
+  if (isNew)
+    await snapshots?.ensureRepositoryIdentity().catch((error: unknown) => {
+      if (error instanceof UnsuitableStore) throw error;
+    });
   const cacheDir = config.chainCacheDir ?? join(config.stateDir, 'chain-cache');
   const chainCache = cacheOfCluster(
     clusterId,
@@ -162,9 +165,9 @@ async function openStores(
 function openMetaStore(
   config: Config,
   credentials: () => Credentials,
-  reporter: Reporter,
+  context: Pick<ConnectOptions, 'reporter' | 'interrupt'>,
 ): Promise<MetaStore> {
-  const opening = metaStoreDriver(config, credentials, reporter).then((driver) =>
+  const opening = metaStoreDriver(config, credentials, context).then((driver) =>
     ofCluster(config.cluster.id, driver),
   );
   return openedFrom('metaStore', opening);
@@ -173,7 +176,7 @@ function openMetaStore(
 async function metaStoreDriver(
   { metaStore, cluster: { id: clusterId }, timeouts }: Config,
   credentials: () => Credentials,
-  reporter: Reporter,
+  { reporter, interrupt }: Pick<ConnectOptions, 'reporter' | 'interrupt'>,
 ): Promise<MetaStore> {
   const report = warnOfRenewal(reporter);
   const { requestMs: requestTimeoutMs } = timeouts;
@@ -188,7 +191,10 @@ async function metaStoreDriver(
     }
     case 'etcd': {
       const { EtcdMetaStore } = await import('../../log/metastore/etcd/etcdMetaStore.ts');
-      return new EtcdMetaStore(etcdOptions(metaStore, { clusterId, requestTimeoutMs }, report));
+      return new EtcdMetaStore({
+        ...etcdOptions(metaStore, { clusterId, requestTimeoutMs }, report),
+        interrupt,
+      });
     }
     case 'zookeeper': {
       const { ZooKeeperMetaStore } = await import('../../log/metastore/zookeeper/zooKeeperMetaStore.ts');
@@ -207,7 +213,9 @@ export async function openMetaStoreAt(address: string, config: Config, cwd: stri
       message: `${describeValue(address)} is not a valid MetaStore address. Nothing was done.`,
       hint: `Write it as ${METASTORE_FORMS}.`,
     });
-  return await openMetaStore({ ...config, metaStore }, credentialsNow(config.credentials), silentReporter);
+  return await openMetaStore({ ...config, metaStore }, credentialsNow(config.credentials), {
+    reporter: silentReporter,
+  });
 }
 
 /**

@@ -7,7 +7,6 @@ import { rememberRepository } from '../../repository/backends/file.ts';
 import { watchDamage } from '../../repository/checks/reportDamage.ts';
 import { SnapshotCache } from '../../repository/restate/bases/snapshotCache.ts';
 import { from } from '../../system/origin.ts';
-import type { Reporter } from '../../system/ports.ts';
 import { credentialsNow, etcdOptions, warnOfRenewal } from '../common/credentials.ts';
 import { type ConnectOptions, openConfiguredRepository, openStore } from '../common/openRepository.ts';
 import { openPlatform, type Platform } from '../hosts/open.ts';
@@ -32,7 +31,7 @@ export async function connectRestate(
   context: ConnectOptions,
 ): Promise<{ connection: RestateConnection; disconnect: () => Promise<void> }> {
   const platform = await openPlatform(config, context);
-  const cluster = openCluster(config, platform, context.reporter);
+  const cluster = openCluster(config, platform, context);
   await cluster.recallAddresses();
   const processControl = openNodeControl(config, cluster, platform, context);
   const opened = await openConfiguredRepository(config, context.create, context);
@@ -101,15 +100,19 @@ export function restateClusterAt(
   return new GrpcRestateCluster({ addresses: [address], requestTimeoutMs, tls, dial: route.dial ?? {} });
 }
 
-function openCluster(config: RestateConfig, { resolve }: Platform, reporter: Reporter): GrpcRestateCluster {
-  const registers = openRegisters(config, reporter);
+function openCluster(
+  config: RestateConfig,
+  { resolve }: Platform,
+  context: ConnectOptions,
+): GrpcRestateCluster {
+  const registers = openRegisters(config, context);
   const { fingerprint } = config.cluster;
   const addressBook = fingerprint === undefined ? undefined : new AddressBook(config.stateDir, fingerprint);
   return new GrpcRestateCluster({
     addresses: config.addresses,
     nodes: config.nodes,
     requestTimeoutMs: config.timeouts.requestMs,
-    tls: credentialsNow(config.tls ?? {}, warnOfRenewal(reporter)),
+    tls: credentialsNow(config.tls ?? {}, warnOfRenewal(context.reporter)),
     ...omitUndefined({ dial: config.dial, resolve, registers, addressBook }),
     ...(config.metaStore.kind === 'object-store' && { keepsObjects: true }),
   });
@@ -118,12 +121,12 @@ function openCluster(config: RestateConfig, { resolve }: Platform, reporter: Rep
 /** Returns `undefined` if the registers are accessed through the nodes. */
 function openRegisters(
   { metaStore, timeouts }: RestateConfig,
-  reporter: Reporter,
+  { reporter, interrupt }: ConnectOptions,
 ): RegisterStore | undefined {
   if (metaStore.kind !== 'etcd') return undefined;
   const context = { requestTimeoutMs: timeouts.requestMs };
   const options = etcdOptions({ ...metaStore, prefix: '' }, context, warnOfRenewal(reporter));
-  return from('metaStore', new EtcdRegisterStore(options));
+  return from('metaStore', new EtcdRegisterStore({ ...options, interrupt }));
 }
 
 function openNodeControl(

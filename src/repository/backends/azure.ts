@@ -11,6 +11,7 @@ import { messageOf, PortError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
+import { followTokens } from '../../system/pages.ts';
 import { findExemption } from '../../system/proxy.ts';
 import type { ByteRange, Repository } from '../repository.ts';
 import { withOwnRenewal } from './azureTokens.ts';
@@ -20,13 +21,12 @@ import {
   type BucketClient,
   type BucketOptions,
   BucketRepository,
-  type Page,
-  type PageRequest,
   type Part,
   type StagedPart,
   type Upload,
 } from './bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from './credentials.ts';
+import type { ListRequest, Page } from './listing.ts';
 import { type Attempt, readChunks, streamUpload } from './progress.ts';
 
 /** `Requester` does the retrying, because it must know whether an earlier attempt may have succeeded. */
@@ -173,19 +173,29 @@ class AzureClient implements BucketClient {
     });
   }
 
-  async list({ prefix, token, after, size }: PageRequest, { signal, progress }: Attempt): Promise<Page> {
+  list(request: ListRequest): AsyncIterable<Page> {
+    return followTokens((token, index) =>
+      request.send((attempt) => this.#readPage(request, token, index, attempt)),
+    );
+  }
+
+  async #readPage(
+    { prefix, after, size }: ListRequest,
+    token: string | undefined,
+    index: number,
+    { signal, progress }: Attempt,
+  ): Promise<Page> {
     // A page can have several megabytes. The SDK passes `requestOptions` on to its HTTP client.
     const options = { prefix, abortSignal: signal, requestOptions: { onDownloadProgress: () => progress() } };
     const pages = this.#container
       .listBlobsFlat({ ...options, ...omitUndefined({ startFrom: after }) })
-      .byPage(omitUndefined({ continuationToken: token, maxPageSize: size }));
-    for await (const { segment, continuationToken } of pages)
-      return {
-        names: segment.blobItems.map(({ name }) => name),
-        sizes: segment.blobItems.map(({ properties }) => properties.contentLength),
-        next: continuationToken || undefined,
-      };
-    return { names: [], next: undefined };
+      .byPage(omitUndefined({ continuationToken: token, maxPageSize: size(index) }));
+    for await (const { segment, continuationToken: next } of pages) {
+      const names = segment.blobItems.map(({ name }) => name);
+      const sizes = segment.blobItems.map(({ properties }) => properties.contentLength);
+      return { names, sizes, last: names.at(-1), next };
+    }
+    throw new Error('the response has no page');
   }
 
   async remove(name: string, { signal }: Attempt): Promise<void> {

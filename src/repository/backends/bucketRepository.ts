@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { toBuffer } from '../../core/codec/common.ts';
 import { ignorePortError, isPortError } from '../../core/errors.ts';
 import { TaskPool } from '../../system/concurrency.ts';
+import { checkPages } from '../../system/pages.ts';
 import { choosePageSize, isBeyond, isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import {
   assertRepositoryKey,
@@ -14,6 +15,7 @@ import {
 } from '../repository.ts';
 import type { BucketAddress } from './bucketAddress.ts';
 import type { StoreCredentials } from './credentials.ts';
+import type { ListRequest, Page } from './listing.ts';
 import { probeListingOrder } from './listingOrder.ts';
 import type { Attempt } from './progress.ts';
 import { Requester, type RequestOptions, type Service } from './requester.ts';
@@ -52,23 +54,6 @@ export interface StagedPart {
   readonly tag: string | undefined;
 }
 
-export interface Page {
-  /** In ascending order. */
-  readonly names: readonly string[];
-  /** The size of each of these objects, if the service reports it. */
-  readonly sizes?: readonly (number | undefined)[];
-  /** The token for the next page, if there is one. */
-  readonly next: string | undefined;
-}
-
-export interface PageRequest {
-  readonly prefix: string;
-  readonly token?: string | undefined;
-  /** The service may leave out the names up to this one. */
-  readonly after?: string | undefined;
-  readonly size?: number | undefined;
-}
-
 /**
  * The requests of one service. Each method tries once, and throws the SDK's own errors. A missing object is a
  * normal result, but a missing bucket is an error.
@@ -86,7 +71,7 @@ export interface BucketClient extends Service {
   joinParts(upload: Upload, parts: readonly StagedPart[], attempt: Attempt): Promise<void>;
   abortUpload?(upload: Upload, attempt: Attempt): Promise<void>;
   read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined>;
-  list(request: PageRequest, attempt: Attempt): Promise<Page>;
+  list(request: ListRequest): AsyncIterable<Page>;
   remove(name: string, attempt: Attempt): Promise<void>;
   modifiedAt(name: string, attempt: Attempt): Promise<number | undefined>;
   /** Returns the properties of this bucket that break the repository's guarantees, in whole sentences. */
@@ -189,17 +174,14 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
 
   async *list(prefix: string, range?: ListOptions): AsyncIterable<string> {
     const bounds = this.toNames(range);
-    let token: string | undefined;
-    for (let pages = 0; pages === 0 || token !== undefined; pages += 1) {
-      const request = {
-        prefix: this.prefix + prefix,
-        token,
-        after: bounds.after,
-        size: choosePageSize(pages, range),
-      };
-      const page = await this.requests.read(`list ${request.prefix}`, (attempt) =>
-        this.client.list(request, attempt),
-      );
+    const subject = `list ${this.prefix}${prefix}`;
+    const pages = this.client.list({
+      prefix: this.prefix + prefix,
+      after: bounds.after,
+      size: (page) => choosePageSize(page, range),
+      send: (request) => this.requests.read(subject, request),
+    });
+    for await (const page of checkPages(subject, pages, this.requests.interrupt)) {
       for (const [index, name] of page.names.entries()) {
         if (isBeyond(name, bounds)) return;
         const key = name.slice(this.prefix.length);
@@ -208,7 +190,6 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
         if (size !== undefined) range?.onSize?.(key, [size]);
         yield key;
       }
-      token = page.next;
     }
   }
 

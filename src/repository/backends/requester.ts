@@ -12,7 +12,7 @@ import { currentWaitLimit } from './waitLimit.ts';
 export interface RequestOptions {
   /** Receives a notice while the store is throttling. */
   readonly warn?: ((message: string) => void) | undefined;
-  /** Once this is aborted, requests no longer wait for a throttling store, so that the process can end. */
+  /** Once this is aborted, long listings fail and requests no longer wait for a throttling store. */
   readonly interrupt?: AbortSignal | undefined;
   /** How long a request may make no progress. */
   readonly requestTimeoutMs?: number;
@@ -58,6 +58,7 @@ const RELOAD_EVERY_MS = 1_000;
  * Sends requests to an object store with timeouts and retries, and converts their failures to `PortError`.
  */
 export class Requester {
+  readonly interrupt: AbortSignal | undefined;
   readonly #service: Service;
   readonly #requestTimeoutMs: number;
   readonly #firstAnswerMs: number;
@@ -75,6 +76,7 @@ export class Requester {
 
   constructor(service: Service, options: RequestOptions, clock: Clock = steadyClock(systemClock)) {
     const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {}, interrupt } = options;
+    this.interrupt = interrupt;
     this.#clock = clock;
     this.#throttling = new Throttling(clock, warn);
     this.#ending = interrupt ? AbortSignal.any([this.#closing.signal, interrupt]) : this.#closing.signal;

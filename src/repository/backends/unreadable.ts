@@ -1,6 +1,7 @@
 import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import { NOT_SENT } from '../../system/network.ts';
 import type { StoreFailure } from './bucketFailures.ts';
+import type { ListRequest, Page } from './listing.ts';
 import type { Attempt } from './progress.ts';
 import type { Requester, Service } from './requester.ts';
 import { UNREADABLE_ON_MINIO } from './throttling.ts';
@@ -12,10 +13,7 @@ interface Store {
   readonly requests: Pick<Requester, 'read'>;
   readonly client: Pick<Service, 'describe'> & {
     read(name: string, attempt: Attempt): Promise<Uint8Array | undefined>;
-    list(
-      request: { readonly prefix: string },
-      attempt: Attempt,
-    ): Promise<{ readonly names: readonly string[] }>;
+    list(request: ListRequest): AsyncIterable<Pick<Page, 'names'>>;
   };
   readonly prefix: string;
 }
@@ -73,14 +71,13 @@ function mayBeDamage({ name, status, codes }: StoreFailure): boolean {
 }
 
 /** The object's neighbours are tried first, because they have a similar size, and a bad link would cut them off too. */
-async function servesOthers({ requests, client, prefix }: Store, key: string): Promise<boolean> {
+async function servesOthers(store: Store, key: string): Promise<boolean> {
+  const { requests, client, prefix } = store;
   const tried = new Set<string>();
   for (const folder of [key.slice(0, key.lastIndexOf('/') + 1), '']) {
-    const page = await ignorePortError(() =>
-      requests.read(`list ${folder}`, (one) => client.list({ prefix: prefix + folder }, one)),
-    );
-    if (page === undefined) return false;
-    for (const name of page.names.filter((one) => one !== prefix + key && !tried.has(one))) {
+    const names = await ignorePortError(() => listFirstPage(store, folder));
+    if (names === undefined) return false;
+    for (const name of names.filter((one) => one !== prefix + key && !tried.has(one))) {
       const bytes = await ignorePortError(() =>
         requests.read(`get ${name}`, (one) => client.read(name, one)),
       );
@@ -89,4 +86,11 @@ async function servesOthers({ requests, client, prefix }: Store, key: string): P
     }
   }
   return false;
+}
+
+async function listFirstPage({ requests, client, prefix }: Store, folder: string): Promise<Page['names']> {
+  const send: ListRequest['send'] = (request) => requests.read(`list ${folder}`, request);
+  for await (const { names } of client.list({ prefix: prefix + folder, size: () => undefined, send }))
+    return names;
+  return [];
 }

@@ -24,6 +24,7 @@ test.each([
   ['3.6.14', {}, 'etcdutl is not installed'],
   ['3.7.1', {}, 'etcdutl is not installed'],
   ['3.7.1', { etcdutl: '' }, ''],
+  ['3.7.1', { etcdutl: 'echo no GLIBC_2.99 >&2; exit 1' }, 'etcdutl: no GLIBC_2.99'],
 ])('a host with etcdctl %s and %j gets the obstacle "%s"', async (version, others, obstacle) => {
   const dir = await install({ etcdctl: `echo "etcdctl version: ${version}"`, ...others });
   const script = ['fail() { echo "$*"; exit 1; }', ...ETCD_ON_HOST.toolChecks].join('\n');

@@ -80,7 +80,9 @@ test('a bucket does not list folder markers, or names that cannot be read as key
   const names = ['0/', '0/._latest.json', '0/@eaDir/latest.json', '0/latest (1).json', '0/latest.json'];
   const client = {
     authenticate: async () => {},
-    list: async () => ({ names: names.map((name) => `orders/${name}`) }),
+    async *list() {
+      yield { names: names.map((name) => `orders/${name}`) };
+    },
   };
   const bucket = new BucketRepository(client, { url: 's3://backups/orders', prefix: 'orders/' }, {});
   expect(await collect(bucket.list('0/'))).toEqual(['0/latest.json']);

@@ -13,7 +13,9 @@ function get(fails: (name: string, reads: number) => object | false) {
   const client = {
     authenticate: async () => {},
     describe: (failure) => failure,
-    list: async ({ prefix }) => ({ names: NAMES.filter((name) => name.startsWith(prefix)) }),
+    async *list({ prefix, send }) {
+      yield await send(async () => ({ names: NAMES.filter((name) => name.startsWith(prefix)) }));
+    },
     read: async (name: string) => {
       reads += 1;
       const failure = fails(name, reads);

@@ -12,6 +12,7 @@ import type {
 import type { KubernetesTarget } from '../../../config/config.ts';
 import { DrError, ignorePortError, PortError, type PortFailure } from '../../../core/errors.ts';
 import { TimedOut, withTimeout } from '../../../repository/backends/progress.ts';
+import { checkPages, followTokens } from '../../../system/pages.ts';
 import type { Streams } from '../driver.ts';
 import { COMMAND_TIMEOUT_MS, type Outcome } from '../program.ts';
 
@@ -78,13 +79,15 @@ export class KubernetesApi {
 
   async pods(labelSelector?: string): Promise<V1Pod[]> {
     const request = { namespace: this.namespace, ...(labelSelector !== undefined && { labelSelector }) };
-    return (await call('list pods', () => this.#core.listNamespacedPod(request))).items;
+    return await listAll('list pods', (page) => this.#core.listNamespacedPod({ ...request, ...page }));
   }
 
   async statefulSets(): Promise<V1StatefulSet[]> {
     const apps = () => this.#config.makeApiClient(this.#sdk.AppsV1Api);
     const request = { namespace: this.namespace };
-    return (await call('list statefulsets', () => apps().listNamespacedStatefulSet(request))).items;
+    return await listAll('list statefulsets', (page) =>
+      apps().listNamespacedStatefulSet({ ...request, ...page }),
+    );
   }
 
   createPod(body: V1Pod): Promise<V1Pod> {
@@ -274,4 +277,17 @@ class Collector extends Writable {
   text(): string {
     return Buffer.concat(this.#chunks).toString();
   }
+}
+
+async function listAll<Item extends { metadata?: { name?: string } }>(
+  subject: string,
+  list: (page: { _continue?: string }) => Promise<{ items: Item[]; metadata?: { _continue?: string } }>,
+): Promise<Item[]> {
+  const pages = followTokens(async (token) => {
+    const { items, metadata } = await call(subject, () => list(token ? { _continue: token } : {}));
+    return { items, last: items.at(-1)?.metadata?.name, next: metadata?._continue };
+  });
+  const all: Item[] = [];
+  for await (const { items } of checkPages(subject, pages)) all.push(...items);
+  return all;
 }

@@ -31,9 +31,10 @@ import { describeClients, describeLosses, type SurvivorState } from './private/c
 import { summarizeDatabase } from './private/database.ts';
 import { createCluster, SAVED } from './private/newCluster.ts';
 import {
+  checkRestoreProgram,
   chooseInstallation,
   findOldest,
-  findRestoreProgram,
+  findUnusableEtcd,
   type Installation,
   listInstallations,
   type MemberVersion,
@@ -282,7 +283,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   async #chooseEtcd(dataVersion?: string, members?: readonly MemberVersion[]): Promise<PrivateContext> {
     const choose = async (installed: readonly Installation[]): Promise<PrivateContext> => {
       const installation = chooseInstallation(installed, dataVersion, members);
-      await findRestoreProgram(installation);
+      await checkRestoreProgram(installation);
       return { ...this.#options, installation, signal: this.#closing.signal };
     };
     try {
@@ -291,15 +292,19 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
       if (!(error instanceof DrError) || error.code !== 'E_PROGRAM_MISSING') throw error;
       this.#fetched ??= this.#fetchInstallation();
       const fetched = await this.#fetched;
-      if (fetched.length === 0) throw error;
-      return await choose(fetched);
+      if (fetched.length > 0) return await choose(fetched);
+      throw (error.context.program === 'etcd' && (await findUnusableEtcd())) || error;
     }
   }
 
   /** If the members run in containers, usually no machine has etcd installed. */
   async #fetchInstallation(): Promise<Installation[]> {
     const dir = await this.#work.reserve('programs');
-    return (await this.#hosts?.fetchPrograms?.(PROGRAMS, dir)) ? await listInstallations(dir) : [];
+    if (!(await this.#hosts?.fetchPrograms?.(PROGRAMS, dir))) return [];
+    const fetched = await listInstallations(dir);
+    const failure = fetched.length === 0 ? await findUnusableEtcd(dir) : undefined;
+    if (failure !== undefined) throw failure;
+    return fetched;
   }
 
   async open(cluster: NewCluster & { readonly clusterId: string }): Promise<OpenedCluster> {

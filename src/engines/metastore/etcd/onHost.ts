@@ -25,8 +25,9 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
   logPattern: '"$logs"/*.wal',
   toolChecks: [
     '{ command -v etcdutl || command -v etcdctl; } >/dev/null || fail "neither etcdutl nor etcdctl is installed"',
-    'command -v etcdutl >/dev/null || case $(ETCDCTL_API=3 etcdctl version 2>/dev/null) in *"version: 3."[6-9]*) ' +
-      'fail "etcdutl is not installed, and etcd 3.6 or later needs it";; esac',
+    'restorer=$(command -v etcdutl || command -v etcdctl)',
+    'said=$(ETCDCTL_API=3 "$restorer" version 2>&1) || fail "cannot run $restorer: $said"',
+    'case $said in *"etcdctl version: 3."[6-9]*) fail "etcdutl is not installed, and etcd 3.6 or later needs it";; esac',
   ],
   versionProgram: 'etcd',
   findData,

@@ -1,6 +1,7 @@
 import { readdir, realpath } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import { DrError } from '../../../core/errors.ts';
+import { checkProgram } from '../../../system/checkProgram.ts';
 import { exists, makeDirectory, replaceFile } from '../../../system/durableFile.ts';
 import { isProgram, programInPath } from '../../../system/processes.ts';
 
@@ -28,6 +29,7 @@ export interface ServerOptions {
 }
 
 const MAIN_CLASS = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
+const VERSION_CLASS = 'org.apache.zookeeper.Version';
 
 /**
  * Debian's jar names its dependencies in its manifest, except for a logger and the parts of Netty that TLS
@@ -67,6 +69,13 @@ export async function findZooKeeper(env: NodeJS.ProcessEnv = process.env): Promi
       '`apt-get install zookeeper`; macOS: `brew install zookeeper`), ' +
       'or install Java and set ZOOKEEPER_HOME to an unpacked Apache ZooKeeper release.',
   });
+}
+
+/** Like `findZooKeeper`, but also checks that this Java starts and can load ZooKeeper's classes. */
+export async function checkZooKeeper(env: NodeJS.ProcessEnv = process.env): Promise<ZooKeeperInstallation> {
+  const installed = await findZooKeeper(env);
+  await checkProgram(installed.java, [...JVM_OPTIONS, '-cp', installed.classPath, VERSION_CLASS]);
+  return installed;
 }
 
 async function findClassPath(env: NodeJS.ProcessEnv): Promise<string | undefined> {

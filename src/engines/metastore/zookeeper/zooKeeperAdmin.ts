@@ -52,7 +52,7 @@ import { assertNoHiddenQuorum, observeMember } from './observeMember.ts';
 import { readLocalFile, readObservers, readRecordedObservers, toNonVoter } from './observers.ts';
 import type { DigestAlgorithm } from './privateServer.ts';
 import { DIGEST_ALGORITHMS, withPrivateServer } from './privateServer.ts';
-import { findZooKeeper } from './server.ts';
+import { checkZooKeeper } from './server.ts';
 import {
   assertHasLog,
   copyDataDirectory,
@@ -251,11 +251,11 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
   }
 
   async checkPrograms(): Promise<string> {
-    return `ZooKeeper with ${(await findZooKeeper()).java}`;
+    return `ZooKeeper with ${(await checkZooKeeper()).java}`;
   }
 
   async checkRestore(chosen: SurvivorContents | undefined): Promise<string[]> {
-    await findZooKeeper();
+    await checkZooKeeper();
     return listOf(chosen !== undefined && chosen.otherKeys > 0 && OTHER_CLIENTS);
   }
 

@@ -2,6 +2,7 @@ import { realpath } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { DrError, PortError } from '../../../core/errors.ts';
+import { checkProgram } from '../../../system/checkProgram.ts';
 import { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { isProgram, programInPath } from '../../../system/processes.ts';
@@ -123,6 +124,16 @@ export async function serverProgram(): Promise<string> {
     message: 'Cannot find `restate-server`. Nothing was started.',
     hint: 'Install it: `npm install @restatedev/restate-server`, or put the binary into PATH.',
   });
+}
+
+/**
+ * Returns the path of a `restate-server` that can start on this machine. Restate answers `--version` while it
+ * parses its arguments, before it contacts anything.
+ */
+export async function checkServerProgram(): Promise<string> {
+  const program = await serverProgram();
+  await checkProgram(program, ['--version']);
+  return program;
 }
 
 const NAME = 'restate-server';

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { z } from 'zod';
 import { grouped, largest } from '../../../core/compare.ts';
 import { messageOf } from '../../../core/errors.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import type { MetaStoreHealth } from '../../metaStore.ts';
 import { EtcdError } from './failures.ts';
-import { type Call, encodeText, rangeRequest, statusReply } from './gateway.ts';
+import type { Call } from './gateway.ts';
+import { type KeysReply, type KeysRequest, LIST, listKeys, toRange } from './listKeys.ts';
 
 /**
  * Finds the members of one etcd cluster whose data differs, as happens if a member skips writes after a crash.
@@ -33,6 +33,7 @@ export interface ComparisonRequest {
   readonly voters: number;
   /** Only the keys below this prefix are read. Without one, all keys are read. */
   readonly prefix: string | undefined;
+  readonly interrupt?: AbortSignal | undefined;
   ask<Request, Reply>(endpoint: string, call: Call<Request, Reply>, request: Request): Promise<Reply>;
 }
 
@@ -53,23 +54,6 @@ export interface Reading {
   readonly at: bigint;
   readonly digest: string;
 }
-
-const PAGE = 5_000;
-/** Keys stay in base64, because those of other applications need not be text. */
-const keyWrite = z.object({
-  key: z.string(),
-  mod_revision: z.string().default('0'),
-  version: z.string().default('0'),
-});
-const LIST = {
-  path: '/v3/kv/range',
-  request: rangeRequest,
-  reply: z.object({
-    header: statusReply.shape.header,
-    kvs: z.array(keyWrite).default([]),
-    more: z.boolean().default(false),
-  }),
-};
 
 export async function compareMembers(request: ComparisonRequest): Promise<Comparison> {
   const first = await compareOnce(request);
@@ -133,27 +117,18 @@ async function readRevision(request: ComparisonRequest, member: ComparedMember):
 /** Throws if the member has compacted the revision meanwhile. */
 async function digestKeys(request: ComparisonRequest, member: ComparedMember, at: bigint): Promise<string> {
   const hash = createHash('sha256');
-  const range = { ...toRange(request.prefix), revision: String(at), limit: String(PAGE) };
-  for (let from = range.key; ; ) {
-    const { kvs, more } = await list(request, member, { ...range, key: from });
+  const range = { ...toRange(request.prefix), revision: String(at) };
+  for await (const kvs of listKeys((page) => list(request, member, page), range, request.interrupt))
     for (const { key, mod_revision, version } of kvs) hash.update(`${key} ${mod_revision} ${version}\n`);
-    const last = kvs.at(-1);
-    if (!more || last === undefined) return hash.digest('hex');
-    from = Buffer.concat([Buffer.from(last.key, 'base64'), Buffer.of(0)]).toString('base64');
-  }
+  return hash.digest('hex');
 }
 
 async function list(
   { ask }: ComparisonRequest,
   { endpoint, memberId }: ComparedMember,
-  range: z.infer<typeof rangeRequest>,
-) {
+  range: KeysRequest,
+): Promise<KeysReply> {
   const reply = await ask(endpoint, LIST, { ...range, keys_only: true });
   if (reply.header.member_id === memberId) return reply;
   throw new EtcdError('notDone', 'unreachable', `${endpoint}: several members answer at this address`);
-}
-
-function toRange(prefix: string | undefined): { key: string; range_end: string } {
-  if (prefix === undefined) return { key: encodeText('\0'), range_end: encodeText('\0') };
-  return { key: encodeText(`${prefix}/`), range_end: encodeText(`${prefix}0`) };
 }

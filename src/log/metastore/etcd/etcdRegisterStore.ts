@@ -17,6 +17,7 @@ import {
   txnRequest,
 } from './gateway.ts';
 import { checkHealth } from './health.ts';
+import { decodeKey, type KeysRequest, LIST, listKeys, toRange } from './listKeys.ts';
 
 /** Values here are bytes, not text. */
 const bytes = z
@@ -28,7 +29,6 @@ const pairReply = z.object({
   responses: z.array(z.object({ response_range: pageReply })).default([]),
 });
 const READ_PAIR = { path: '/v3/kv/txn', request: txnRequest, reply: pairReply };
-const PAGE = 5_000;
 /** By default etcd allows 128 operations in a transaction. Writing a register takes two. */
 const READ_AT_ONCE = 128;
 const FILL_AT_ONCE = 64;
@@ -135,7 +135,8 @@ export class EtcdRegisterStore implements RegisterStore {
     // The comparison is never true, so the transaction writes the probe key through a majority and changes no
     // register.
     const compare: Compare[] = [{ key, target: 'VERSION', result: 'LESS', version: '0' }];
-    await this.#change('prove writable', compare, [], [put(PROBE, 'a probe')]);
+    const request = { compare, success: [], failure: [put(PROBE, 'a probe')] };
+    await translated('prove writable', () => this.#gateway.change(TXN, request));
   }
 
   /** The number of etcd keys that these registers occupy, plus the probe key if `proveWritable` left one. */
@@ -175,14 +176,9 @@ export class EtcdRegisterStore implements RegisterStore {
     return responses.map((one) => one.response_range.kvs[0]?.value);
   }
 
-  async #change(
-    subject: string,
-    compare: Compare[],
-    success: Operation[],
-    failure: Operation[] = [],
-  ): Promise<boolean> {
+  async #change(subject: string, compare: Compare[], success: Operation[]): Promise<boolean> {
     try {
-      return (await this.#gateway.change(TXN, { compare, success, failure })).succeeded;
+      return (await this.#gateway.change(TXN, { compare, success, failure: [] })).succeeded;
     } catch (error) {
       throw translate(subject, error, true);
     }
@@ -191,19 +187,9 @@ export class EtcdRegisterStore implements RegisterStore {
   /** Lists the registers. This etcd may hold other data, so only keys that have a version key count. */
   async #names(): Promise<string[]> {
     const keys = new Set<string>();
-    let from = '\0';
-    for (;;) {
-      const page = await this.#gateway.read(RANGE, {
-        key: encodeText(from),
-        range_end: encodeText('\0'),
-        keys_only: true,
-        limit: String(PAGE),
-      });
-      for (const { key } of page.kvs) keys.add(key);
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) break;
-      from = `${last.key}\0`;
-    }
+    const read = (page: KeysRequest) => this.#gateway.read(LIST, page);
+    for await (const kvs of listKeys(read, toRange(undefined), this.#gateway.interrupt))
+      for (const { key } of kvs) keys.add(decodeKey(key));
     return [...keys].filter((key) => keys.has(`${key}${VERSION_SUFFIX}`));
   }
 }

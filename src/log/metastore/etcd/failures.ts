@@ -77,7 +77,9 @@ export function refusal(status: number, message: string): EtcdError {
   if (/CommonName of client/.test(message))
     return new EtcdError('notDone', 'denied', `${message}: ${COMMON_NAME}`);
   const known = SAID.find(([pattern]) => pattern.test(message))?.[1];
-  if (known !== undefined) return new EtcdError('notDone', known, withMeaning(known, message));
+  // etcd checks its quota again when it applies a write. If that check fails, it applies the write nevertheless.
+  if (known !== undefined)
+    return new EtcdError(known === 'full' ? 'lost' : 'notDone', known, withMeaning(known, message));
   if (/too many requests/.test(message)) return new UnexpectedError('notDone', 'unreachable', message);
   if (WITHOUT_LEADER.test(message)) return new EtcdError('lost', 'noLeader', message);
   if (status === 401 || status === 403) return new EtcdError('notDone', 'denied', message);
@@ -87,6 +89,11 @@ export function refusal(status: number, message: string): EtcdError {
   const Failure =
     isCancelled || isBackendDown(status) || NOT_SERVING.test(message) ? EtcdError : UnexpectedError;
   return new Failure(isCancelled || status >= 500 ? 'lost' : 'notDone', 'unreachable', message);
+}
+
+/** For a write that was not sent, because it would exceed a member's quota. */
+export function noRoom(endpoint: string): EtcdError {
+  return new EtcdError('notDone', 'full', withMeaning('full', `${endpoint}: database space exceeded`));
 }
 
 function withMeaning(reason: Reason, message: string): string {

@@ -8,7 +8,7 @@ import { parseSocketPath } from '../../../system/network.ts';
 import { retry } from '../../../system/retry.ts';
 import { type Credentials, createConnector, toOrigin } from '../../http/connection.ts';
 import { type Identity, nameClusters, toIdentity } from './clusterNames.ts';
-import { EtcdError, noAnswer, refusal } from './failures.ts';
+import { EtcdError, noAnswer, noRoom, refusal } from './failures.ts';
 import { SplitGuard } from './split.ts';
 import { UnparsedReply } from './unparsedReply.ts';
 
@@ -18,6 +18,8 @@ export interface GatewayOptions {
   /** The configured members. They identify an endpoint that does not answer. */
   readonly members?: readonly { readonly clientUrl: string; readonly peerUrl: string }[];
   readonly requestTimeoutMs: number;
+  /** Once this is aborted, long listings fail. */
+  readonly interrupt?: AbortSignal | undefined;
   /** All values are in PEM format. */
   readonly tls?: Renewable<Omit<Credentials, 'token'>>;
   readonly user?: Renewable<{ readonly name: string; readonly password: string }>;
@@ -42,6 +44,7 @@ const ELECTION_PAUSE_MS = 100;
  * is safe.
  */
 export class EtcdGateway {
+  readonly interrupt: AbortSignal | undefined;
   readonly #options: GatewayOptions;
   readonly #agent: Agent;
   readonly #splitGuard: SplitGuard;
@@ -55,6 +58,7 @@ export class EtcdGateway {
 
   constructor(options: GatewayOptions) {
     this.#options = options;
+    this.interrupt = options.interrupt;
     const { endpoints, requestTimeoutMs, tls = {} } = options;
     // A failed connect proves that nothing was sent, so it must be reported before the request times out.
     const via = { timeout: Math.ceil(requestTimeoutMs / 2), socketPath: parseSocketPath(endpoints[0] ?? '') };
@@ -132,7 +136,7 @@ export class EtcdGateway {
       if (fits(this.#quotas.get(endpoint))) return;
       // Read the quota again before refusing, because the operator may have raised it.
       this.#quotas.set(endpoint, await this.readQuota(endpoint));
-      if (!fits(this.#quotas.get(endpoint))) throw refusal(429, `${endpoint}: database space exceeded`);
+      if (!fits(this.#quotas.get(endpoint))) throw noRoom(endpoint);
     });
     await Promise.all(checks);
   }
@@ -292,8 +296,8 @@ function isSpecific(error: unknown): boolean {
 }
 
 /** Whether the error concerns the request itself, so that any other member would return it too. */
-function isAboutTheRequest({ reason, effect }: EtcdError): boolean {
-  return reason === 'compacted' || reason === 'tooLarge' || (reason === 'full' && effect === 'notDone');
+function isAboutTheRequest({ reason }: EtcdError): boolean {
+  return reason === 'compacted' || reason === 'tooLarge' || reason === 'full';
 }
 
 /**
@@ -348,11 +352,7 @@ const header = z.object({ revision: number });
 const keyValue = z.object({ key: text, mod_revision: number, version: number, value: text });
 export type KeyValue = z.infer<typeof keyValue>;
 
-export const rangeReply = z.object({
-  header,
-  kvs: z.array(keyValue).default([]),
-  more: z.boolean().default(false),
-});
+export const rangeReply = z.object({ header, kvs: z.array(keyValue).default([]) });
 export const txnReply = z.object({
   header,
   succeeded: z.boolean().default(false),

@@ -39,6 +39,8 @@ export async function checkHealth(
     askAll(gateway, endpoints),
     read().then(() => undefined, messageOf),
   ]);
+  // An interrupted listing says nothing about etcd.
+  if (problem !== undefined) gateway.interrupt?.throwIfAborted();
   const silent = known.filter(({ clientUrl }) =>
     configured.some(({ endpoint, memberId }) => endpoint === clientUrl && memberId === undefined),
   );
@@ -99,7 +101,8 @@ async function compareVoters(
   const members = answers.flatMap(({ endpoint, memberId = '', state }) =>
     state === 'ok' && voters.some(({ ID }) => ID === memberId) ? { endpoint, memberId } : [],
   );
-  return await compareMembers({ members, voters: voters.length, prefix, ask: gateway.ask.bind(gateway) });
+  const [ask, { interrupt }] = [gateway.ask.bind(gateway), gateway];
+  return await compareMembers({ members, voters: voters.length, prefix, ask, interrupt });
 }
 
 /** A member that is down cannot report its id, and may have advertised another address than its endpoint. */

@@ -6,8 +6,8 @@ import { RegisterCodec } from '../registerCodec.ts';
 import { EtcdBatches, RANGE, type Values } from './batching.ts';
 import { EtcdError } from './failures.ts';
 import { type Compare, type EtcdGateway, encodeText, type KeyValue } from './gateway.ts';
+import { decodeKey, type KeysRequest, LIST, listKeys, toRange } from './listKeys.ts';
 
-const PAGE = 5_000;
 /** A value of this length is downloaded again only if it has changed. */
 const LARGE_CHARS = 64 * 1024;
 
@@ -187,24 +187,10 @@ export class EtcdRegisters extends RegisterCodec<KeyRevision> {
   /** Every register's key, with the revision of its last write. */
   async marks(): Promise<Map<LogId, string>> {
     const marks = new Map<LogId, string>();
-    // The first key after all keys with this prefix ('0' follows '/').
-    const end = encodeText(`${this.keys.logs.slice(0, -1)}0`);
-    let from = this.keys.logs;
-    let revision: bigint | undefined;
-    for (;;) {
-      const page = await this.#gateway.read(RANGE, {
-        key: encodeText(from),
-        range_end: end,
-        keys_only: true,
-        limit: String(PAGE),
-        ...(revision === undefined ? {} : { revision: String(revision) }),
-      });
-      revision ??= page.header.revision;
-      for (const { key, mod_revision } of page.kvs) marks.set(this.#parseLogId(key), String(mod_revision));
-      const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return marks;
-      from = `${last.key}\0`;
-    }
+    const read = (page: KeysRequest) => this.#gateway.read(LIST, page);
+    for await (const kvs of listKeys(read, toRange(this.keys.logs.slice(0, -1)), this.#gateway.interrupt))
+      for (const { key, mod_revision } of kvs) marks.set(this.#parseLogId(decodeKey(key)), mod_revision);
+    return marks;
   }
 
   protected locate(logId: LogId, { place }: KeyRevision): string {

@@ -5,6 +5,7 @@ import { listOf } from '../../../core/text.ts';
 import { filesNow } from '../../../system/files.ts';
 import { errorCodes, isOverheard } from '../../../system/network.ts';
 import { ownsProcess } from '../../../system/ownProcess.ts';
+import { followTokens } from '../../../system/pages.ts';
 import { findExemption, hasProxyVariable } from '../../../system/proxy.ts';
 import type { ByteRange, Repository } from '../../repository.ts';
 import { parseBucketAddress } from '../bucketAddress.ts';
@@ -13,13 +14,12 @@ import {
   type BucketClient,
   type BucketOptions,
   BucketRepository,
-  type Page,
-  type PageRequest,
   type Part,
   type StagedPart,
   type Upload,
 } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
+import type { ListRequest, Page } from '../listing.ts';
 import { type Attempt, readChunks } from '../progress.ts';
 import { convertGcsRule } from './lifecycle.ts';
 import { uploadToGcs } from './upload.ts';
@@ -151,21 +151,23 @@ class GcsClient implements BucketClient {
     });
   }
 
-  async list({ prefix, token, after, size }: PageRequest, attempt: Attempt): Promise<Page> {
-    const [files, next] = await this.#bucket(attempt).getFiles({
-      prefix,
-      autoPaginate: false,
-      fields: 'items(name,size),nextPageToken',
-      ...omitUndefined({ pageToken: token, startOffset: after, maxResults: size }),
-    });
-    return {
-      names: files.map(({ name }) => name),
+  list({ prefix, after, size, send }: ListRequest): AsyncIterable<Page> {
+    return followTokens(async (pageToken, index) => {
+      const [files, query] = await send((attempt) =>
+        this.#bucket(attempt).getFiles({
+          prefix,
+          autoPaginate: false,
+          fields: 'items(name,size),nextPageToken',
+          ...omitUndefined({ pageToken, startOffset: after, maxResults: size(index) }),
+        }),
+      );
+      const names = files.map(({ name }) => name);
       // With `fields`, the SDK returns the service's own JSON.
-      sizes: (files as { size?: string }[]).map(({ size }) =>
-        size === undefined ? undefined : Number(size),
-      ),
-      next: (next as { pageToken?: string } | null)?.pageToken,
-    };
+      const sizes = (files as { size?: string }[]).map((file) =>
+        file.size === undefined ? undefined : Number(file.size),
+      );
+      return { names, sizes, last: names.at(-1), next: (query as { pageToken?: string } | null)?.pageToken };
+    });
   }
 
   async remove(name: string, attempt: Attempt): Promise<void> {
@@ -217,7 +219,8 @@ class GcsClient implements BucketClient {
     } catch (error) {
       const { status, message } = this.describe(error);
       if (status !== 404) throw error;
-      if (!message.includes('No such object')) await this.list({ prefix: name }, attempt);
+      if (!message.includes('No such object'))
+        await this.#bucket(attempt).getFiles({ prefix: name, autoPaginate: false, maxResults: 1 });
       return undefined;
     }
   }

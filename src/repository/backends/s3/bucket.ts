@@ -12,25 +12,19 @@ import {
   ListPartsCommand,
   PutObjectCommand,
   type PutObjectCommandInput,
+  paginateListObjectsV2,
   type S3Client,
   UploadPartCommand,
   UploadPartCopyCommand,
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../../../core/canonical.ts';
-import { PortError } from '../../../core/errors.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import { joinBuffers } from '../../../system/largeObjects.ts';
+import { withMethods } from '../../../system/ports.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
-import type {
-  BucketClient,
-  CopiedPart,
-  Page,
-  PageRequest,
-  Part,
-  StagedPart,
-  Upload,
-} from '../bucketRepository.ts';
+import type { BucketClient, CopiedPart, Part, StagedPart, Upload } from '../bucketRepository.ts';
+import type { ListRequest, Page } from '../listing.ts';
 import type { Attempt } from '../progress.ts';
 import { createS3Client, createSender, type S3ClientOptions, type Sender } from './client.ts';
 import { describeS3Failure } from './failures.ts';
@@ -241,22 +235,26 @@ export class S3Bucket implements BucketClient {
     return toBytes(await (object.Body as Readable).toArray());
   }
 
-  async list({ prefix, token, after, size }: PageRequest, attempt: Attempt): Promise<Page> {
-    const command = new ListObjectsV2Command({
-      Bucket: this.name,
-      Prefix: prefix,
-      ContinuationToken: token,
-      StartAfter: token === undefined ? after : undefined,
-      MaxKeys: size,
-    });
-    const { Contents = [], IsTruncated, NextContinuationToken: next } = await this.send(command, attempt);
-    if (IsTruncated === true && next === undefined)
-      throw new PortError('corrupt', {
-        subject: 'list',
-        message: 'the listing is truncated but has no continuation token',
-      });
-    const objects = Contents.filter(({ Key }) => Key !== undefined);
-    return { names: objects.flatMap(({ Key }) => Key ?? []), sizes: objects.map(({ Size }) => Size), next };
+  async *list({ prefix, after, size, send }: ListRequest): AsyncIterable<Page> {
+    let index = 0;
+    // The paginator ends at its first error, so it gets a client that retries each page.
+    const sendPage = ({ input }: ListObjectsV2Command) => {
+      const page = { ...input, StartAfter: index === 0 ? after : undefined, MaxKeys: size(index) };
+      index += 1;
+      return send((attempt) => this.send(new ListObjectsV2Command(page), attempt));
+    };
+    const client = withMethods(this.#sdk, { send: sendPage as S3Client['send'] });
+    for await (const page of paginateListObjectsV2({ client }, { Bucket: this.name, Prefix: prefix })) {
+      const objects = page.Contents?.filter(({ Key }) => Key !== undefined) ?? [];
+      const names = objects.flatMap(({ Key }) => Key ?? []);
+      yield {
+        names,
+        sizes: objects.map(({ Size }) => Size),
+        last: names.at(-1),
+        next: page.NextContinuationToken,
+        isTruncated: page.IsTruncated,
+      };
+    }
   }
 
   async remove(name: string, attempt: Attempt): Promise<void> {

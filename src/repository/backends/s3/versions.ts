@@ -1,7 +1,12 @@
-import { ListObjectVersionsCommand } from '@aws-sdk/client-s3';
-import { isPortError, PortError } from '../../../core/errors.ts';
+import {
+  ListObjectVersionsCommand,
+  type ListObjectVersionsOutput,
+  type ObjectVersion,
+} from '@aws-sdk/client-s3';
+import { isPortError } from '../../../core/errors.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
+import { checkPages, followTokens, type PageEnd } from '../../../system/pages.ts';
 import { choosePageSize, isBeyond, isInRange, type KeyRange } from '../../keyRange.ts';
 import type { Requester } from '../requester.ts';
 import type { S3Bucket } from './bucket.ts';
@@ -74,16 +79,12 @@ export class S3Versions {
   /** Yields the objects under a prefix in ascending order. Yields nothing if versions cannot be listed. */
   async *histories(prefix: string, range: KeyRange = {}): AsyncIterable<History> {
     let pending: { name: string; versions: Version[] } | undefined;
-    let marker: Marker | undefined = { KeyMarker: range.after };
-    for (let pages = 0; marker !== undefined; pages += 1) {
-      const page = await this.#page(
-        prefix,
-        { ...marker, MaxKeys: choosePageSize(pages, range) },
-        pages === 0,
-      );
-      if (page === undefined) return;
-      for (const { Key: name = '', VersionId: id, LastModified, IsLatest, Size: size } of page.Versions ??
-        []) {
+    const pages = followTokens((token, index) => {
+      const marker: Marker = token === undefined ? { KeyMarker: range.after } : JSON.parse(token);
+      return this.#page(prefix, { ...marker, MaxKeys: choosePageSize(index, range) }, index === 0);
+    });
+    for await (const { versions } of checkPages(`versions of ${prefix}`, pages, this.#requests.interrupt)) {
+      for (const { Key: name = '', VersionId: id, LastModified, IsLatest, Size: size } of versions) {
         if (!isInRange(name, range)) continue;
         // The versions of one object can span pages, so an object is complete only when the next one begins.
         if (pending !== undefined && pending.name !== name) yield pending;
@@ -95,11 +96,7 @@ export class S3Versions {
           isCurrent: IsLatest === true,
         });
       }
-      const { IsTruncated, NextKeyMarker: KeyMarker, NextVersionIdMarker: VersionIdMarker } = page;
-      if (IsTruncated === true && KeyMarker === undefined)
-        throw new PortError('corrupt', { subject: 'list', message: 'a truncated page has no marker' });
-      const hasMore = IsTruncated === true && !isBeyond(page.Versions?.at(-1)?.Key ?? '', range);
-      marker = hasMore ? { KeyMarker, VersionIdMarker } : undefined;
+      if (isBeyond(versions.at(-1)?.Key ?? '', range)) break;
     }
     if (pending !== undefined) yield pending;
   }
@@ -155,23 +152,39 @@ export class S3Versions {
     );
   }
 
-  async #page(prefix: string, marker: Marker, isFirst: boolean) {
+  async #page(prefix: string, marker: Marker, isFirst: boolean): Promise<VersionsPage> {
     const input = { Bucket: this.#bucket.name, Prefix: prefix, ...marker };
     try {
       const page = await this.#requests.read(`versions of ${prefix}`, (attempt) =>
         this.#bucket.send(new ListObjectVersionsCommand(input), attempt),
       );
       this.#isUnsupported = false;
-      return page;
+      return toVersionsPage(page);
     } catch (error) {
       if (!isFirst || !isPortError(error, 'denied')) throw error;
       this.#isUnsupported = true;
-      return undefined;
+      return { versions: [], last: undefined, next: undefined };
     }
   }
 }
 
 type Marker = Pick<ListObjectVersionsCommand['input'], 'KeyMarker' | 'VersionIdMarker' | 'MaxKeys'>;
+
+interface VersionsPage extends PageEnd {
+  readonly versions: readonly ObjectVersion[];
+}
+
+/** The SDK has no paginator for versions, whose position consists of two markers. */
+function toVersionsPage(page: ListObjectVersionsOutput): VersionsPage {
+  const { Versions: versions = [], NextKeyMarker: KeyMarker, NextVersionIdMarker } = page;
+  const last = versions.at(-1) ?? page.DeleteMarkers?.at(-1);
+  return {
+    versions,
+    last: last && `${last.VersionId} ${last.Key}`,
+    next: KeyMarker && JSON.stringify({ KeyMarker, VersionIdMarker: NextVersionIdMarker || undefined }),
+    isTruncated: page.IsTruncated,
+  };
+}
 
 export function isVersioned({ id }: Pick<Version, 'id'>): boolean {
   return id !== undefined && id !== 'null';

@@ -6,7 +6,7 @@ import {
   verifyBranch,
 } from '../../../../src/engines/restate/backup/branches.ts';
 import { requireBackups } from '../../../../src/engines/restate/connection.ts';
-import { findOtherCandidates } from '../../../../src/engines/restate/moments/lineage/replacement.ts';
+import { chooseHistory } from '../../../../src/engines/restate/moments/lineage/replacement.ts';
 import { CutFinder } from '../../../../src/engines/restate/standby/cutFinder.ts';
 import { previewPromotion } from '../../../../src/engines/restate/standby/observe.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
@@ -167,9 +167,10 @@ test('a cluster with later data and a damaged origin competes with the configure
   const world = createWorld();
   const connection = await replaceCluster(world);
   const { fingerprint } = world.truth.line;
-  expect(await findOtherCandidates(connection)).toEqual([]);
+  const findOthers = async () => (await chooseHistory(connection, { wanted: 'latest' })).otherCandidates;
+  await expect(findOthers()).rejects.toThrow('latest is ambiguous');
   await world.repository.put(`restate-bases/${fingerprint}/origin.json`, Buffer.from('damaged'));
-  expect(await findOtherCandidates(connection)).toMatchObject([{ fingerprint: String(fingerprint) }]);
+  expect(await findOthers()).toMatchObject([{ fingerprint: String(fingerprint) }]);
 });
 
 test('a prune with a stale key does not delete the chunks that an untrusted base shares', async () => {

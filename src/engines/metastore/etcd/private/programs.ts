@@ -2,8 +2,9 @@ import { execFile } from 'node:child_process';
 import { realpath } from 'node:fs/promises';
 import { delimiter, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { type DrError, PortError, refusal } from '../../../../core/errors.ts';
+import { DrError, PortError, refusal } from '../../../../core/errors.ts';
 import { durationText } from '../../../../core/text.ts';
+import { checkProgram } from '../../../../system/checkProgram.ts';
 import { isProgram, programInPath } from '../../../../system/processes.ts';
 
 const run = promisify(execFile);
@@ -26,16 +27,29 @@ export interface MemberVersion {
 
 /** Lists every etcd in PATH, in its order, because an operator may need several releases for several sites. */
 export async function listInstallations(path = process.env.PATH ?? ''): Promise<Installation[]> {
-  const found = new Map<string, Installation>();
+  return (await runEachEtcd(path)).flatMap((found) => (found instanceof DrError ? [] : [found]));
+}
+
+/** Explains why `listInstallations` has left out an etcd, if it has. */
+export async function findUnusableEtcd(path = process.env.PATH ?? ''): Promise<DrError | undefined> {
+  return (await runEachEtcd(path)).find((found) => found instanceof DrError);
+}
+
+async function runEachEtcd(path: string): Promise<(Installation | DrError)[]> {
+  const found = new Map<string, Installation | DrError>();
   for (const entry of path.split(delimiter)) {
     const program = resolve(entry, 'etcd');
     if (entry === '' || !(await isProgram(program))) continue;
     const identity = await realpath(program);
     if (found.has(identity)) continue;
-    const options = { env: cleanEnvironment(), timeout: BASE_TIMEOUT_MS, killSignal: 'SIGKILL' } as const;
-    const output = await run(program, ['--version'], options).catch(() => undefined);
-    const version = /^etcd Version: (\S+)/m.exec(output?.stdout ?? '')?.[1];
-    if (version !== undefined) found.set(identity, { dir: resolve(entry), version });
+    try {
+      const output = await checkProgram(program, ['--version'], cleanEnvironment());
+      const version = /^etcd Version: (\S+)/m.exec(output)?.[1];
+      if (version !== undefined) found.set(identity, { dir: resolve(entry), version });
+    } catch (error) {
+      if (!(error instanceof DrError)) throw error;
+      found.set(identity, error);
+    }
   }
   return [...found.values()];
 }
@@ -86,12 +100,18 @@ export function chooseInstallation(
 }
 
 /** Returns the path of the program that restores snapshots. It prefers the one beside `etcd`. */
-export async function findRestoreProgram({ dir, version }: Installation): Promise<string> {
+async function findRestoreProgram({ dir, version }: Installation): Promise<string> {
   // etcd 3.4 has `snapshot restore` only in etcdctl, 3.6 only in etcdutl, and 3.5 in both.
   const name = compareVersions(version, '3.6') < 0 ? 'etcdctl' : 'etcdutl';
   const program = (await isProgram(join(dir, name))) ? join(dir, name) : await programInPath(name);
   if (program === undefined) throw programMissing(name);
   return program;
+}
+
+/** Throws `E_PROGRAM_MISSING` unless the program that restores snapshots can start. */
+export async function checkRestoreProgram(installation: Installation): Promise<void> {
+  const env = { ...cleanEnvironment(), ETCDCTL_API: '3' };
+  await checkProgram(await findRestoreProgram(installation), ['version'], env);
 }
 
 const BASE_TIMEOUT_MS = 60_000;

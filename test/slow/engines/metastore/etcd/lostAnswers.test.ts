@@ -61,6 +61,16 @@ describeWith('etcd', 'a compare-and-set whose response is lost', () => {
     expect(await collect(far.history(LOG))).toEqual([first, second]);
   });
 
+  test('reports the write as installed when etcd applies it and then says that it is full', async () => {
+    const { far, chains } = await clients();
+    const [first, second] = chains as [Chain, Chain];
+    proxy.fateOf = (path, body) => (isChange(path, body) ? 'full' : 'answer');
+    expect(await move(far, first, second)).toEqual({ outcome: 'installed' });
+    await expect(far.compareAndSetRestore(undefined, 'x')).rejects.toMatchObject({
+      failure: 'outcomeUnknown',
+    });
+  });
+
   test('reports the write as installed when another client has already written a later version', async () => {
     const { far, near, chains } = await clients();
     const [first, second, third] = chains as [Chain, Chain, Chain];
