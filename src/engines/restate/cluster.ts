@@ -114,8 +114,12 @@ export interface RecordAccess {
   seal(address: string, loglet: LogletWrite, tail: bigint): Promise<void>;
   /** Appends records to a partition's log through its leader, which must be the node at `address`. */
   append(address: string, partitionId: number, records: readonly NewRecord[]): Promise<void>;
-  /** Asks a partition's leader for the highest sequence number that it has received from a producer. */
-  askLastReceived(address: string, partitionId: number, producer: bigint): Promise<bigint | undefined>;
+  /** Asks a partition's leader for the highest sequence number that it has received from a producer. Releases before 1.6 named producers by text. */
+  askLastReceived(
+    address: string,
+    partitionId: number,
+    producer: bigint | string,
+  ): Promise<bigint | undefined>;
 }
 
 /**

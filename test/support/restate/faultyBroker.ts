@@ -59,7 +59,8 @@ export async function startFaultyBroker(broker: string): Promise<FaultyBroker> {
       const key = keys.get(reply.readInt32BE(4));
       if (key === undefined) return;
       const advertised = reply.indexOf(Buffer.of(0, 0, brokerPort >> 8, brokerPort & 0xff));
-      if (advertised >= 0) reply.writeInt32BE(port, advertised);
+      if (advertised >= 0 && [FIELDS.topic.key, FIELDS.coordinator.key].includes(key))
+        reply.writeInt32BE(port, advertised);
       if (fault === undefined || FIELDS[fault.field].key !== key || hits === fault.times) return;
       hits += 1;
       if (fault.answer === 'close') client.destroy();

@@ -35,7 +35,7 @@ function int(bytes: number, value: number): Buffer {
 }
 
 /**
- * Puts mutual TLS and SASL in front of librdkafka's mock broker, which has neither. The user is `shop`.
+ * Puts mutual TLS and SASL in front of a broker without them, and adds SCRAM, which the tests' broker lacks. The user is `shop`.
  * Returns the new address.
  */
 export async function secureBroker(

@@ -1,16 +1,14 @@
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
+import { type Broker, startBroker as startEmptyBroker } from '../kafka/broker.ts';
+import { runPrinted } from '../kafka/consumerGroups.ts';
+import { Partition } from '../kafka/partition.ts';
+import { listCommands } from '../kafka/pausedCluster.ts';
 import { eventually } from '../restate.ts';
 import { startFaultyBroker } from './faultyBroker.ts';
 import { Shop } from './shop.ts';
 
-const run = promisify(execFile);
-/** Debian installs `confluent_kafka` for this interpreter only. */
-const PYTHON = '/usr/bin/python3';
-const KAFKA = new URL('./kafka.py', import.meta.url).pathname;
+/** The brokers of the running test, by their addresses. */
+export const BROKERS = new Map<string, Broker>();
 
 export async function startShop(options: Parameters<Shop['start']>[0] = {}): Promise<Shop> {
   const shop = await Shop.create();
@@ -19,14 +17,36 @@ export async function startShop(options: Parameters<Shop['start']>[0] = {}): Pro
   return shop;
 }
 
+/** Starts a broker whose topic `orders` has three partitions, and returns its address. */
 export async function startBroker(): Promise<string> {
-  const broker = spawn(PYTHON, [KAFKA, 'broker'], { stdio: ['pipe', 'pipe', 'inherit'] });
-  onTestFinished(() => void broker.kill());
-  return String((await once(broker.stdout, 'data'))[0]).trim();
+  const broker = await startEmptyBroker();
+  broker.topics.set('orders', [new Partition(), new Partition(), new Partition()]);
+  BROKERS.set(broker.address, broker);
+  onTestFinished(async () => {
+    BROKERS.delete(broker.address);
+    await broker.stop();
+  });
+  return broker.address;
+}
+
+export function findPartition(brokers: string, partition: number): Partition {
+  return BROKERS.get(brokers).topics.get('orders')[partition];
+}
+
+export function toEvents(items: readonly string[], at = Date.now()) {
+  return items.map((item) => ({ key: item[0], value: `"${item}"`, at }));
 }
 
 export async function sendEvents(brokers: string, partition: number, ...items: string[]): Promise<void> {
-  await run(PYTHON, [KAFKA, 'send', brokers, String(partition), ...items]);
+  findPartition(brokers, partition).append(toEvents(items));
+}
+
+/** Waits until the group `billing` has committed this offset for partition 0. */
+export function awaitCommit(brokers: string, offset: bigint) {
+  return eventually(
+    'the commit',
+    async () => BROKERS.get(brokers).groups.get('billing')?.get('orders,0') === offset,
+  );
 }
 
 export async function readItems(shop: Shop): Promise<string[]> {
@@ -60,13 +80,6 @@ export async function startSubscribed() {
   return { shop, brokers, proxy, group, sent, send, awaitDelivery };
 }
 
-/** Runs the printed command that writes the offsets, and gives its file to Kafka. */
 export async function rewindAsPrinted(stdout: string, brokers: string, cwd: string): Promise<void> {
-  await run('sh', ['-c', /printf .*/.exec(stdout)?.[0] ?? 'false'], { cwd });
-  await commitOffsets(brokers, join(cwd, /--from-file (\S+)/.exec(stdout)?.[1] ?? ''));
-}
-
-/** Sets the offsets of the group `billing`. Each line of the file is `TOPIC,PARTITION,OFFSET`. */
-export async function commitOffsets(brokers: string, file: string): Promise<void> {
-  await run(PYTHON, [KAFKA, 'reset', brokers, 'billing', file]);
+  await runPrinted(BROKERS.get(brokers), listCommands(stdout), cwd);
 }

@@ -3,6 +3,7 @@ import { parseAcceptLoss } from '../../../cli/acceptLoss.ts';
 import { type Cli, confirmApply } from '../../../cli/app.ts';
 import type { Options } from '../../../cli/options.ts';
 import { sameCommand } from '../../../cli/typed.ts';
+import { canonicalJson } from '../../../core/canonical.ts';
 import { encodeConsent } from '../../../core/consent.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
@@ -44,23 +45,37 @@ export async function resumePausedSubscriptions(
     connection.config.cluster,
     'Events that a group skips can never be delivered later.',
   );
-  const subscriptions = await resumeSubscriptions(connection, paused, () => true);
+  // A consumer of the old cluster, or a mirror that copies offsets, may have moved a group since the first check.
+  const current = await inspectSubscriptions(connection);
+  if (canonicalJson(current.map(toDecision)) !== canonicalJson(paused.map(toDecision)))
+    throw refusal('E_PLAN_OUT_OF_DATE', {
+      message: 'A topic or a consumer group has changed since the check above. No subscription was resumed.',
+      hint: 'Repeat the command.',
+    });
+  const subscriptions = await resumeSubscriptions(connection, current, () => true);
   app.out.result({ applied: true, subscriptions }, () => describeSubscriptions(subscriptions).join('\n'));
   return EXIT.done;
 }
 
+/** The facts to which the operator has agreed. */
+function toDecision({ id, position, topicState, getsNewId }: PausedSubscription): unknown {
+  return [id, position, topicState ?? null, getsNewId ?? false];
+}
+
 const REFUSALS = {
-  replaced: {
-    problem: 'The topics of these consumer groups were replaced, and Restate would drop their new events',
-    remedy: 'Replace their subscriptions as shown above',
+  unknown: {
+    problem:
+      'The position of the cluster in the topics of these consumer groups is unknown, so events may be dropped or counted twice',
+    remedy:
+      'Read above which events are at risk, and set the offsets as shown there, or to better ones if you know them',
   },
   expired: {
     problem: 'The topics of these consumer groups no longer have some events that the cluster may lack',
     remedy: 'Rewind the groups as shown above, so that no other event is lost',
   },
   ahead: {
-    problem: 'These consumer groups are not rewound, and would lose events permanently',
-    remedy: 'Rewind the groups and repeat the command',
+    problem: 'These consumer groups are not rewound to the right offsets, and would lose or repeat events',
+    remedy: 'Rewind the groups as shown above, and repeat the command',
   },
   unchecked: {
     problem:
@@ -74,7 +89,10 @@ const REFUSALS = {
 /** A group that could not be checked may be ahead, so it needs the same consent as one that is. */
 function assertRewound(subscriptions: readonly PausedSubscription[]): void {
   const found = Object.entries(REFUSALS).flatMap(([kind, texts]) => {
-    const own = subscriptions.filter(({ topicState, position }) => (topicState ?? position) === kind);
+    const own = subscriptions.filter(
+      ({ topicState, position }) =>
+        (topicState === 'unknown' || topicState === 'expired' ? topicState : position) === kind,
+    );
     return own.length === 0 ? [] : { ...texts, groups: [...new Set(own.map(({ group }) => group))] };
   });
   const groups = new Set(found.flatMap((one) => one.groups));
@@ -82,7 +100,7 @@ function assertRewound(subscriptions: readonly PausedSubscription[]): void {
   if (needs.length === 0) return;
   throw refusal('E_CONSENT_MISSING', {
     message: found.map(({ problem, groups }) => `${problem}: ${groups.join(', ')}.`).join(' '),
-    hint: `${found.map(({ remedy }) => `${remedy}.`).join(' ')} To give up those events, add ${needs.join(' ')}.`,
+    hint: `${found.map(({ remedy }) => `${remedy}.`).join(' ')} To accept that, add ${needs.join(' ')}.`,
     context: { needs },
   });
 }

@@ -1,18 +1,25 @@
 import { readFile } from 'node:fs/promises';
 import { connect, isIP } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
-import { type ISocketFactory, Kafka, type KafkaConfig, logLevel, type SASLOptions } from 'kafkajs';
+import kafkajs, {
+  type Cluster,
+  type ISocketFactory,
+  Kafka,
+  type KafkaConfig,
+  logLevel,
+  type SASLOptions,
+} from 'kafkajs';
 import { omitUndefined } from '../../../core/compare.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
-import type { KafkaState } from '../../../core/restate/application/kafkaPosition.ts';
-import type { Offsets } from '../../../core/restate/application/subscriptions.ts';
-import { IN_FLIGHT_MS } from '../../../core/restate/application/subscriptions.ts';
+import type { KafkaPartition, KafkaTopic } from '../../../core/restate/application/kafkaSearch.ts';
 import { systemClock } from '../../../system/machine.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { backOffMs, retry, type Schedule } from '../../../system/retry.ts';
 import { explainFailure, type Security } from './kafkaFailures.ts';
+import { readPartition } from './kafkaRecords.ts';
+import { formatToolConfig } from './kafkaToolConfig.ts';
 
-/** Reads the offsets of a topic and of a consumer group. It changes nothing, and does not join the group. */
+/** Reads a topic and the offsets of a consumer group. It changes nothing, and does not join the group. */
 
 /** The options that Restate passes to librdkafka. They may contain secrets. */
 type Properties = Readonly<Record<string, string>>;
@@ -22,7 +29,6 @@ interface Group {
   readonly brokers: string;
   readonly group: string;
   readonly topic: string;
-  readonly pausedAt?: number | undefined;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -32,29 +38,44 @@ const RETRYING: Schedule = {
   everyMs: (sleeps) => backOffMs({ firstMs: 100, mostMs: 1_000 }, sleeps),
 };
 
-/** Retries the errors that Kafka calls retriable. Throws `PortError` if no broker gives a complete answer. */
-export async function readKafkaState(
+/**
+ * Calls `use` with the topic, and again after an error that Kafka calls retriable. Throws `PortError` if no broker gives
+ * a complete answer.
+ */
+export async function useTopic<T>(
   group: Group,
-  properties: Properties = {},
+  properties: Properties,
+  use: (topic: KafkaTopic) => Promise<T> | T,
   clock: Clock = systemClock,
-): Promise<KafkaState> {
+): Promise<T> {
   const subject = `Kafka at ${group.brokers}`;
   const security = await readSecurity(properties).catch((error: unknown) => {
     throw new PortError('unavailable', { subject, message: messageOf(error), isTransient: false });
   });
+  const readsCommitted = properties['isolation.level'] !== 'read_uncommitted';
   // Each attempt has a new client, and so looks for the coordinator again.
   const fetchOnce = () =>
-    fetchOffsets(group, security).catch((error: unknown) => {
+    connectOnce({ ...group, security, readsCommitted }, use).catch((error: unknown) => {
       // The library's errors are not kept as a cause, so that no part of a login can reach a log.
       throw new PortError('unavailable', { subject, ...explainFailure(error, security) });
     });
   return await retry(clock, RETRYING, fetchOnce, (error) => isPortError(error) && error.isTransient);
 }
 
-async function fetchOffsets(
-  { brokers, group, topic, pausedAt }: Group,
-  security: Security,
-): Promise<KafkaState> {
+/** Returns the `--command-config` of Kafka's tools, which contains secrets, or `undefined` if the settings cannot be translated. */
+export function describeForTools(properties: Properties): Promise<string | undefined> {
+  return readSecurity(properties)
+    .then(formatToolConfig)
+    .catch(() => undefined);
+}
+
+interface Access extends Group {
+  readonly security: Security;
+  readonly readsCommitted: boolean;
+}
+
+async function connectOnce<T>(access: Access, use: (topic: KafkaTopic) => Promise<T> | T): Promise<T> {
+  const { brokers, group, topic, security, readsCommitted } = access;
   const addresses = parseBrokers(brokers);
   // The library reports why it found no coordinator only in its debug log.
   let coordinatorError: unknown;
@@ -72,7 +93,8 @@ async function fetchOffsets(
       if (entry.log.error instanceof Error) coordinatorError = entry.log.error;
     },
   };
-  const admin = new Kafka(config).admin();
+  const kafka = new Kafka(config);
+  const [admin, cluster] = [kafka.admin(), openCluster(kafka, group)];
   try {
     await admin.connect();
     // The library would otherwise learn the brokers from the metadata of all topics, and fail on any of them.
@@ -85,28 +107,51 @@ async function fetchOffsets(
     const invalid = partitions.find(({ offset }) => BigInt(offset) < -1n);
     if (invalid !== undefined) throw new Error(`the reply has the invalid offset ${invalid.offset}`);
     const ends = await admin.fetchTopicOffsets(topic);
-    const afterPause =
-      pausedAt === undefined
-        ? ends
-        : await admin.fetchTopicOffsetsByTimestamp(topic, pausedAt + IN_FLIGHT_MS);
-    return {
-      committed: toOffsets(partitions),
-      first: toOffsets(ends.map(({ partition, low }) => ({ partition, offset: low }))),
-      afterPause: toOffsets(afterPause),
-    };
+    const committed = new Map(partitions.map(({ partition, offset }) => [partition, BigInt(offset)]));
+    const held = ends.map(({ partition, low, high }): KafkaPartition => {
+      const own = committed.get(partition);
+      return { partition, first: BigInt(low), end: BigInt(high), committed: own === -1n ? undefined : own };
+    });
+    return await use({
+      partitions: held.sort((a, b) => a.partition - b.partition),
+      async *read(partition, from, to) {
+        if (from >= to) return;
+        if (!cluster.isConnected()) await cluster.connect();
+        await cluster.addTargetTopic(topic);
+        yield* readPartition({ cluster, topic, readsCommitted }, partition, { from, to });
+      },
+      findByTime: async (partition, at) => {
+        // The lowest timestamps have special meanings.
+        const found = await admin.fetchTopicOffsetsByTimestamp(topic, Math.max(0, at));
+        const offset = found.find((one) => one.partition === partition)?.offset;
+        if (offset === undefined) throw new Error(`the reply lacks partition ${partition}`);
+        return BigInt(offset);
+      },
+    });
   } catch (error) {
     const hasNoCoordinator = messageOf(error) === 'Failed to find group coordinator';
     throw hasNoCoordinator ? (coordinatorError ?? error) : error;
   } finally {
-    await admin.disconnect();
+    await Promise.all([admin.disconnect(), cluster.disconnect()]);
   }
 }
 
-function toOffsets(partitions: readonly { readonly partition: number; readonly offset: string }[]): Offsets {
-  return partitions
-    .map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }))
-    .filter(({ offset }) => offset >= 0n)
-    .sort((a, b) => a.partition - b.partition);
+/** The library passes its connections only to a consumer's assigner. This consumer is never started. */
+function openCluster(kafka: Kafka, groupId: string): Cluster {
+  const clusters: Cluster[] = [];
+  kafka.consumer({
+    groupId,
+    allowAutoTopicCreation: false,
+    partitionAssigners: [
+      (given) => {
+        clusters.push(given.cluster);
+        return kafkajs.PartitionAssigners.roundRobin(given);
+      },
+    ],
+  });
+  const [cluster] = clusters;
+  if (cluster === undefined) throw new Error('the Kafka client has no connections');
+  return cluster;
 }
 
 /** The library splits an address at its first colon, so this replaces the colons within an IPv6 address. */

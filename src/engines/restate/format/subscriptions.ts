@@ -1,8 +1,15 @@
+import { omitUndefined } from '../../../core/compare.ts';
 import { parseResourceId } from '../../../core/restate/application/invocationId.ts';
-import type { KafkaEvent, Offsets, Subscription } from '../../../core/restate/application/subscriptions.ts';
+import type { KafkaEvent } from '../../../core/restate/application/offsetLedger.ts';
+import { hashContent } from '../../../core/restate/application/receivedEvents.ts';
+import type {
+  Offsets,
+  PausedSubscription,
+  Subscription,
+} from '../../../core/restate/application/subscriptions.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { decodeCall } from './envelope.ts';
-import { type Fields, listOf, recordIn } from './flexbuffers.ts';
+import { type Fields, listOf, parseJson, recordIn } from './flexbuffers.ts';
 import { decodeSchema, encodeSchema } from './schemaRegister.ts';
 
 /**
@@ -13,12 +20,19 @@ import { decodeSchema, encodeSchema } from './schemaRegister.ts';
 const PAUSED = 'paused-by-vlog-dr.';
 /** The option of a paused subscription that holds its offsets and the time of the pause, as in `0:8,1:15@1700000000000`. */
 const OFFSETS = 'vlog-dr.offsets';
+/** The option that holds its last received events. */
+const RECEIVED = 'vlog-dr.received';
+export const FROM_EARLIEST = { 'auto.offset.reset': 'earliest' } as const;
 
 export interface StoredSubscription {
   readonly subscription: Subscription;
   readonly isPaused: boolean;
   /** The options of its consumer. They may contain secrets, so they are never stored or printed. */
   readonly properties: Readonly<Record<string, string>>;
+  /** Those of them that it does not take from its Kafka cluster. */
+  readonly options: Readonly<Record<string, string>>;
+  /** Its handler belongs to a plain service, and not to an object or a workflow. */
+  readonly callsService: boolean;
 }
 
 /** Returns `undefined` if the register is in an encoding that this tool cannot read. */
@@ -26,65 +40,83 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
   const schema = decodeSchema(register);
   if (schema === undefined) return undefined;
   return listOf(schema.subscriptions).map((entry) => {
-    const { id, source, metadata } = recordIn(listOf(entry)[1]);
+    const { id, source, sink, metadata } = recordIn(listOf(entry)[1]);
     const { cluster, topic } = recordIn(recordIn(source).Kafka);
     const definition = listOf(schema.kafka_clusters)
       .map(recordIn)
       .find(({ name }) => name === withoutPrefix(cluster));
-    const options = { ...recordIn(definition?.properties), ...recordIn(metadata) };
-    const brokers = options['bootstrap.servers'] ?? options['metadata.broker.list'];
-    const [, pausedAt] = /@(\d+)$/.exec(String(options[OFFSETS])) ?? [];
+    const { [OFFSETS]: offsets = '', [RECEIVED]: received, ...options } = toTexts(metadata);
+    const properties = { ...toTexts(definition?.properties), ...options };
+    const brokers = properties['bootstrap.servers'] ?? properties['metadata.broker.list'];
+    const [, pausedAt] = /@(\d+)$/.exec(offsets) ?? [];
+    const target = recordIn(recordIn(recordIn(sink).Invocation).event_invocation_target_template);
     return {
       subscription: {
         id: String(id),
-        group: String(options['group.id'] ?? id),
+        group: properties['group.id'] ?? String(id),
         topic: String(topic),
-        ...(typeof brokers === 'string' && { brokers }),
-        offsets: parseOffsets(options[OFFSETS]),
+        offsets: parseOffsets(offsets),
+        ...omitUndefined({ brokers, received }),
         ...(pausedAt !== undefined && { pausedAt: Number(pausedAt) }),
       },
       isPaused: String(cluster).startsWith(PAUSED),
-      properties: Object.fromEntries(Object.entries(options).map(([name, value]) => [name, String(value)])),
+      properties,
+      options,
+      callsService: target.Service !== undefined,
     };
   });
 }
 
+function toTexts(fields: Value | undefined): Record<string, string> {
+  return Object.fromEntries(Object.entries(recordIn(fields)).map(([name, value]) => [name, String(value)]));
+}
+
 /** Idempotent. */
 export function withPaused(register: Uint8Array, subscriptions: readonly Subscription[]): Uint8Array {
-  return rewrite(register, new Map(subscriptions.map((one) => [one.id, formatPause(one)])));
+  return rewrite(register, subscriptions, ({ offsets, pausedAt, received }) => {
+    const text = offsets.map(({ partition, offset }) => `${partition}:${offset}`).join();
+    const pause = pausedAt === undefined ? text : `${text}@${pausedAt}`;
+    return { prefix: PAUSED, options: omitUndefined({ [OFFSETS]: pause, [RECEIVED]: received }) };
+  });
 }
+
+type Resumed = Pick<PausedSubscription, 'id' | 'newId' | 'resetsToEarliest'>;
 
 /** Idempotent. */
-export function withResumed(register: Uint8Array, ids: readonly string[]): Uint8Array {
-  return rewrite(register, new Map(ids.map((id) => [id, undefined])));
+export function withResumed(register: Uint8Array, subscriptions: readonly Resumed[]): Uint8Array {
+  return rewrite(register, subscriptions, ({ newId, resetsToEarliest }) => ({
+    prefix: '',
+    newId,
+    options: resetsToEarliest ? FROM_EARLIEST : {},
+  }));
 }
 
-function formatPause({ offsets, pausedAt }: Subscription): string {
-  const text = offsets.map(({ partition, offset }) => `${partition}:${offset}`).join();
-  return pausedAt === undefined ? text : `${text}@${pausedAt}`;
+interface Change {
+  /** Stands before the name of the Kafka cluster. */
+  readonly prefix: string;
+  readonly newId?: string | undefined;
+  /** They replace the options of an earlier pause. */
+  readonly options: Fields;
 }
 
-/** A subscription with a value for `OFFSETS` is paused, and one without is resumed. */
-function rewrite(register: Uint8Array, changes: ReadonlyMap<string, string | undefined>): Uint8Array {
+function rewrite<T extends { readonly id: string }>(
+  register: Uint8Array,
+  changed: readonly T[],
+  describe: (one: T) => Change,
+): Uint8Array {
   const schema = decodeSchema(register);
   if (schema === undefined) throw new RangeError('the subscriptions are in an unknown encoding');
   const subscriptions = listOf(schema.subscriptions).map((entry): Value => {
-    const [id = null, subscription] = listOf(entry);
-    return changes.has(String(id)) ? [id, change(recordIn(subscription), changes.get(String(id)))] : entry;
+    const found = changed.find(({ id }) => id === String(listOf(entry)[0]));
+    if (found === undefined) return entry;
+    const { prefix, newId: id = found.id, options } = describe(found);
+    const subscription = recordIn(listOf(entry)[1]);
+    const kafka = recordIn(recordIn(subscription.source).Kafka);
+    const { [OFFSETS]: _offsets, [RECEIVED]: _received, ...metadata } = recordIn(subscription.metadata);
+    const source = { Kafka: { ...kafka, cluster: `${prefix}${withoutPrefix(kafka.cluster)}` } };
+    return [id, { ...subscription, id, source, metadata: { ...metadata, ...options } }];
   });
   return encodeSchema({ ...schema, subscriptions });
-}
-
-function change(subscription: Fields, text: string | undefined): Fields {
-  const kafka = recordIn(recordIn(subscription.source).Kafka);
-  const { [OFFSETS]: _, ...metadata } = recordIn(subscription.metadata);
-  return {
-    ...subscription,
-    source: {
-      Kafka: { ...kafka, cluster: `${text === undefined ? '' : PAUSED}${withoutPrefix(kafka.cluster)}` },
-    },
-    metadata: text === undefined ? metadata : { ...metadata, [OFFSETS]: text },
-  };
 }
 
 /** Turns the source of a paused subscription, as the admin API shows it, into the original one. */
@@ -97,8 +129,8 @@ function withoutPrefix(cluster: Value | undefined): string {
   return name.startsWith(PAUSED) ? name.slice(PAUSED.length) : name;
 }
 
-function parseOffsets(text: Value | undefined): Offsets {
-  return [...String(text ?? '').matchAll(/(\d+):(\d+)/g)].map(([, partition, offset = '']) => ({
+function parseOffsets(text: string): Offsets {
+  return [...text.matchAll(/(\d+):(\d+)/g)].map(([, partition, offset = '']) => ({
     partition: Number(partition),
     offset: BigInt(offset),
   }));
@@ -112,12 +144,31 @@ export function decodeKafkaEvent(body: Uint8Array): KafkaEvent | undefined {
   const call = recordIn(decodeCall(body));
   // A client or a handler can send the same headers, but cannot choose the source of its call.
   const subscription = recordIn(call.source).Subscription;
-  const headers = listOf(call.headers).map(recordIn);
-  const [partition, offset] = ['kafka.partition', OFFSET_HEADER].map((wanted) =>
-    String(headers.find(({ name }) => name === wanted)?.value),
+  const event = toEvent(call.headers, call.argument);
+  return typeof subscription === 'string' && event ? { subscription, ...event } : undefined;
+}
+
+type HeaderEvent = Omit<Required<KafkaEvent>, 'subscription'>;
+
+/** Decodes the first entry in the journal of an invocation that a subscription has made, as Restate's SQL returns it. */
+export function decodeJournalEvent(json: string): HeaderEvent | undefined {
+  const { headers, payload } = recordIn(recordIn(recordIn(parseJson(json)).Command).Input);
+  return toEvent(headers, payload);
+}
+
+function toEvent(headers: Value | undefined, payload: Value | undefined): HeaderEvent | undefined {
+  const texts = new Map(
+    listOf(headers)
+      .map(recordIn)
+      .map(({ name, value }) => [name, String(value)]),
   );
-  if (typeof subscription !== 'string' || !/^\d+ \d+$/.test(`${partition} ${offset}`)) return undefined;
-  return { subscription, partition: Number(partition), offset: BigInt(offset ?? '') };
+  const [partition, text = ''] = [texts.get('kafka.partition'), texts.get(OFFSET_HEADER)];
+  if (!/^\d+ \d+$/.test(`${partition} ${text}`)) return undefined;
+  const offset = BigInt(text);
+  const value = payload instanceof Uint8Array ? payload : Uint8Array.from(listOf(payload), Number);
+  const content = hashContent(Buffer.from(texts.get('kafka.key') ?? '', 'base64url'), value);
+  const fingerprint = { offset, at: Number(texts.get('kafka.timestamp') ?? -1), content };
+  return { partition: Number(partition), offset, fingerprint };
 }
 
 /**

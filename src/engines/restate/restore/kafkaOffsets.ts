@@ -1,21 +1,18 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest, smallest } from '../../../core/compare.ts';
-import { PortError } from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import {
-  lowestOffsets,
-  OffsetLedger,
-  type Offsets,
-  type Subscription,
-} from '../../../core/restate/application/subscriptions.ts';
+import { OffsetLedger } from '../../../core/restate/application/offsetLedger.ts';
+import { formatReceived } from '../../../core/restate/application/receivedEvents.ts';
+import { lowestOffsets, type Subscription } from '../../../core/restate/application/subscriptions.ts';
 import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { ArchiveDamage } from '../../../repository/restate/records/historyReader.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import type { RestateContext } from '../context.ts';
+import { formatProducerId } from '../format/producers.ts';
 import { computeProducerId, decodeKafkaEvent, listSubscriptions } from '../format/subscriptions.ts';
 import { toMilliseconds } from '../moments/scan.ts';
 import { readRecords, type Source, toDamage } from '../moments/source.ts';
+import { readSnapshotOffsets } from './snapshotOffsets.ts';
 
 /** Finds the offsets from which the Kafka subscriptions of a cluster that went back in time must continue. */
 
@@ -44,23 +41,47 @@ export async function planSubscriptions(
   const stored = register === undefined ? [] : listSubscriptions(register.bytes);
   if (stored === undefined || stored.length === 0) return stored && [];
   const ledger = new OffsetLedger(cut.at);
+  let hasRecords = 'base' in records;
   await TaskPool.each(cut.logs, LOGS_AT_A_TIME, async ({ logId: id, end }) => {
     const logId = Number(id);
     // The events of damaged records count as a gap, or are found in the restored state.
     for await (const batch of readSpan(records, logId, { from: end - WINDOW, to: end + WINDOW }))
       for (const record of batch) {
+        hasRecords = true;
         const event = decodeKafkaEvent(record.body);
         if (event === undefined) continue;
         if (record.lsn < end) ledger.addRestored(logId, event, toMilliseconds(record));
         else ledger.addLost(logId, event);
       }
   });
-  // A subscription that was still paused at the cut keeps the time and the offsets that it has.
-  return stored.map(({ subscription }) => ({
+  const subscriptions = stored.map(({ subscription }) => subscription);
+  if ('base' in records) await addSnapshots(ledger, subscriptions, records, cut);
+  // A subscription that was still paused at the cut keeps the time, the offsets and the events that it has.
+  return subscriptions.map((subscription) => ({
     pausedAt: cut.at,
+    ...(hasRecords && { received: formatReceived(ledger.findReceived(subscription.id)) }),
     ...subscription,
     offsets: lowestOffsets([...subscription.offsets, ...ledger.findOffsets(subscription.id)]),
   }));
+}
+
+/** If the records begin shortly before the cut, only the snapshots show whether their first event has overtaken another. */
+async function addSnapshots(
+  ledger: OffsetLedger,
+  subscriptions: readonly Subscription[],
+  source: Source,
+  cut: Ends,
+): Promise<void> {
+  const reachesBase = cut.logs.every(({ logId, end }) =>
+    source.base.logs.some((log) => log.logId === Number(logId) && end - WINDOW <= log.from),
+  );
+  if (!reachesBase || subscriptions.every(({ id }) => ledger.listUnsettled(id).length === 0)) return;
+  const { offsets } = await readSnapshotOffsets(source);
+  for (const subscription of subscriptions)
+    for (const partition of ledger.listUnsettled(subscription.id)) {
+      const offset = offsets.get(formatProducerId(await computeProducerId(subscription, partition)));
+      if (offset !== undefined) ledger.addEarlier({ subscription: subscription.id, partition, offset });
+    }
 }
 
 /** Yields the records of a span that the base or the archive holds. It continues after a damaged object. */
@@ -102,46 +123,4 @@ async function* readArchive(
       const next = error.damage.records?.to ?? to;
       from = next > from ? next : to;
     }
-}
-
-/** The search for a topic's partitions ends after this many in a row from which no event was received. */
-const BLANKS = 16;
-const CALLS_AT_A_TIME = 16;
-
-/**
- * Returns the offset after the highest that the cluster has received, for each Kafka partition of which it has an
- * event. `knownPartitions` are partitions that are known to exist. Throws `PortError` if a leader does not answer.
- */
-export async function readNextOffsets(
-  context: RestateContext,
-  subscription: Subscription,
-  knownPartitions: readonly number[],
-): Promise<Offsets> {
-  const leaders = await findLeaders(context);
-  const offsets: Offsets[number][] = [];
-  const last = (): number => Math.max(-1, ...knownPartitions, ...offsets.map(({ partition }) => partition));
-  for (let partition = 0; partition <= last() + BLANKS; partition += 1) {
-    const producer = await computeProducerId(subscription, partition);
-    const received = await TaskPool.each(leaders, CALLS_AT_A_TIME, ({ address, partitionId }) =>
-      context.cluster.records.askLastReceived(address, partitionId, producer),
-    );
-    const highest = received.reduce<bigint>((most, one) => largest(most, one ?? -1n), -1n);
-    if (highest >= 0n) offsets.push({ partition, offset: highest + 1n });
-  }
-  return offsets;
-}
-
-async function findLeaders({ cluster }: RestateContext): Promise<{ address: string; partitionId: number }[]> {
-  const [observed, replicas = []] = await Promise.all([cluster.observe(), cluster.replicas()]);
-  const fail = (message: string): never => {
-    throw new PortError('unavailable', { subject: 'restate partitions', message });
-  };
-  if (replicas.length === 0) fail('the nodes report none');
-  return [...new Set(replicas.map(({ partitionId }) => partitionId))].map((partitionId) => {
-    const leader = replicas.find((one) => one.partitionId === partitionId && one.leads)?.node.id;
-    const node = observed.find(
-      ({ answer }) => leader !== undefined && answer.kind === 'answered' && answer.ident.node?.id === leader,
-    );
-    return { partitionId, address: node?.address ?? fail(`partition ${partitionId} has no leader`) };
-  });
 }

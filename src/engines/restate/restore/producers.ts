@@ -1,7 +1,8 @@
 import type { Span } from '../../../core/archive.ts';
 import { ascending, largest, least, omitUndefined } from '../../../core/compare.ts';
+import { OffsetLedger } from '../../../core/restate/application/offsetLedger.ts';
 import type { FoundProducers, ProducedEvent, Producer } from '../../../core/restate/application/producers.ts';
-import { OffsetLedger, type Subscription } from '../../../core/restate/application/subscriptions.ts';
+import type { Subscription } from '../../../core/restate/application/subscriptions.ts';
 import type { ArchivedRecord } from '../../../core/restate/restore/history.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { decodeProducedEvent, formatProducerId } from '../format/producers.ts';
@@ -141,8 +142,10 @@ class EventScan {
       }
   }
 
-  /** The snapshots' highest offset would hide an event in flight, so it counts only for an idle producer. */
+  /** The snapshots' highest offset would hide an event in flight, so it never raises the offset that the records give. */
   describe(id: string, inSnapshots: bigint | undefined): Producer {
+    if (inSnapshots !== undefined && this.#ledger.listUnsettled(id).length > 0)
+      this.#ledger.addEarlier({ subscription: id, partition: 0, offset: inSnapshots });
     const afterSnapshots = inSnapshots === undefined || this.#restored.has(id) ? undefined : inSnapshots + 1n;
     const offset = least(afterSnapshots, this.#ledger.findOffsets(id)[0]?.offset);
     return { ...this.producers.get(id), id, ...omitUndefined({ offset }) };

@@ -1,7 +1,17 @@
-import { attempt, causeOf, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { sha256 } from '../../../core/canonical.ts';
+import {
+  attempt,
+  causeOf,
+  ignoreDrError,
+  ignorePortError,
+  isPortError,
+  PortError,
+} from '../../../core/errors.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
-import type { KafkaState } from '../../../core/restate/application/kafkaPosition.ts';
-import { judgePosition } from '../../../core/restate/application/kafkaPosition.ts';
+import { formatSubscriptionId } from '../../../core/restate/application/invocationId.ts';
+import { judgePosition, type Verdict } from '../../../core/restate/application/kafkaPosition.ts';
 import {
   lowestOffsets,
   type PausedSubscription,
@@ -9,10 +19,12 @@ import {
 } from '../../../core/restate/application/subscriptions.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
+import { replaceFileAt } from '../../../system/files.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { withSchemaVersion } from '../format/schemaRegister.ts';
 import {
+  FROM_EARLIEST,
   listSubscriptions,
   type StoredSubscription,
   withoutPause,
@@ -20,9 +32,13 @@ import {
   withResumed,
 } from '../format/subscriptions.ts';
 import { patchRegister, RETRYING } from '../registers/patch.ts';
-import { readNextOffsets } from './kafkaOffsets.ts';
+import { readPositions } from './receivedOffsets.ts';
 
-/** Keeps the Kafka subscriptions of a restored or promoted cluster off until their groups are rewound. */
+/** Keeps the Kafka subscriptions of a cluster that went back in time off, until their groups have the right offsets. */
+
+export interface Resuming extends RestateContext {
+  readonly config: { readonly stateDir: string };
+}
 
 /** Returns the registers that the new cluster must receive instead. */
 export function pauseSubscriptions(
@@ -34,8 +50,8 @@ export function pauseSubscriptions(
   return new Map([...registers, [SCHEMA, { ...register, bytes: withPaused(register.bytes, subscriptions) }]]);
 }
 
-/** Lists the paused subscriptions, and compares their offsets with those in Kafka. Changes nothing. */
-export async function inspectSubscriptions(context: RestateContext): Promise<PausedSubscription[]> {
+/** Lists the paused subscriptions, and compares them with their topics. Changes neither the cluster nor Kafka. */
+export async function inspectSubscriptions(context: Resuming): Promise<PausedSubscription[]> {
   const register = await retry(context.clock, RETRYING, () => context.cluster.registers.get(SCHEMA));
   const stored = register === undefined ? [] : listSubscriptions(register.bytes);
   if (stored === undefined)
@@ -48,69 +64,125 @@ export async function inspectSubscriptions(context: RestateContext): Promise<Pau
   return await Promise.all(stored.filter(({ isPaused }) => isPaused).map((one) => inspect(context, one)));
 }
 
+async function inspect(context: Resuming, stored: StoredSubscription): Promise<PausedSubscription> {
+  const { received: _, ...subscription } = stored.subscription;
+  const paused = { ...subscription, ...(await judge(context, stored)), isResumed: false };
+  if (paused.position !== 'rewound') return await withCommandConfig(context, paused, stored);
+  return paused.topicState === 'replaced' ? await withRecreation(context, paused, stored) : paused;
+}
+
 /** The partitions of a restored cluster may still be changing their leaders. */
 const ASKING_LEADERS = { forMs: 10_000, everyMs: 500 };
 
-async function inspect(context: RestateContext, stored: StoredSubscription): Promise<PausedSubscription> {
-  const { subscription } = stored;
-  const kafka = await askKafka(stored);
-  const known = [...subscription.offsets, ...(typeof kafka === 'string' ? [] : kafka.first)];
-  const partitions = known.map(({ partition }) => partition);
-  const received = await attempt(() =>
-    retry(context.clock, ASKING_LEADERS, () => readNextOffsets(context, subscription, partitions)),
+async function judge(context: RestateContext, stored: StoredSubscription): Promise<Verdict> {
+  const { subscription, properties } = stored;
+  const { useTopic } = await import('../client/kafka.ts');
+  const { brokers, pausedAt } = subscription;
+  const group = brokers === undefined ? undefined : { ...subscription, brokers };
+  const existing =
+    group &&
+    (await attempt(() =>
+      useTopic(group, properties, ({ partitions }) => partitions.map((one) => one.partition)),
+    ));
+  const positions = await attempt(() =>
+    retry(context.clock, ASKING_LEADERS, () =>
+      readPositions(context, stored, Array.isArray(existing) ? existing : []),
+    ),
   );
-  const next = isPortError(received) ? [] : received;
-  // The partitions that had no event near the cut continue after the last one that was received.
-  const offsets = lowestOffsets([...subscription.offsets, ...next]);
   const verdict =
-    typeof kafka === 'string'
-      ? ({ position: 'unchecked', reason: kafka, offsets } as const)
-      : judgePosition(offsets, next, kafka);
-  const paused: PausedSubscription = { ...subscription, ...verdict, isResumed: false };
-  if (paused.topicState === 'replaced') return await withRecreation(context, paused);
-  if (!isPortError(received)) return paused;
-  // The group may skip events of a Kafka partition whose offset is missing.
+    group && Array.isArray(existing) && !isPortError(positions)
+      ? await attempt(() => useTopic(group, properties, (topic) => judgePosition(topic, positions, pausedAt)))
+      : undefined;
+  if (verdict !== undefined && !isPortError(verdict)) return verdict;
+  const failure = [existing, verdict].find((one) => isPortError(one));
+  const asked = isPortError(positions)
+    ? []
+    : [...positions].flatMap(([partition, { wanted, safe = wanted }]) =>
+        safe === undefined ? [] : { partition, offset: safe },
+      );
   return {
-    ...paused,
-    position: paused.position === 'ahead' ? 'ahead' : 'unchecked',
-    reason: listOf(paused.reason, `The offsets may be incomplete: ${causeOf(received)}`).join(' '),
+    position: 'unchecked',
+    offsets: lowestOffsets([...subscription.offsets, ...asked]),
+    reason: listOf(
+      group === undefined &&
+        'The topic and the group were not checked, because only the nodes know the brokers.',
+      failure && `The topic and the group were not checked: ${causeOf(failure)}`,
+      isPortError(positions) && `The offsets may be incomplete: ${causeOf(positions)}`,
+      'The offsets above fit only the original topic. Restate drops the events of any other up to those offsets.',
+    ).join(' '),
   };
 }
+
+function locateCommandConfig({ config }: Resuming, id: string): string {
+  return join(config.stateDir, 'kafka', `${id}.properties`);
+}
+
+/** The file has the subscription's credentials, so only this user can read it, and resuming deletes it. */
+async function withCommandConfig(
+  context: Resuming,
+  paused: PausedSubscription,
+  { properties }: StoredSubscription,
+): Promise<PausedSubscription> {
+  if ((properties['security.protocol']?.toLowerCase() ?? 'plaintext') === 'plaintext') return paused;
+  const text = await (await import('../client/kafka.ts')).describeForTools(properties);
+  const file = locateCommandConfig(context, paused.id);
+  const write = async (content: string): Promise<string> => {
+    await replaceFileAt(file, content, 'creator');
+    return file;
+  };
+  return { ...paused, commandConfig: (text && (await ignoreDrError(() => write(text)))) || null };
+}
+
+/** The options that are known to hold no secret. */
+const PRINTABLE = /^(group\.id|client\.id|auto\.offset\.reset|isolation\.level|[a-z.]+\.(ms|bytes))$/;
 
 async function withRecreation(
   { cluster }: RestateContext,
   paused: PausedSubscription,
+  { options }: StoredSubscription,
 ): Promise<PausedSubscription> {
+  if (!Object.keys(options).every((name) => PRINTABLE.test(name))) return paused;
   const found = await ignorePortError(() => cluster.describeSubscription(paused.id));
-  return found ? { ...paused, recreate: { ...found, source: withoutPause(found.source) } } : paused;
-}
-
-/** Returns the reason if the offsets cannot be read. */
-async function askKafka({ subscription, properties }: StoredSubscription): Promise<KafkaState | string> {
-  const { brokers } = subscription;
-  const unchecked = 'The offsets of the group were not checked';
-  if (brokers === undefined) return `${unchecked}, because only the nodes know the brokers.`;
-  const { readKafkaState } = await import('../client/kafka.ts');
-  const state = await attempt(() => readKafkaState({ ...subscription, brokers }, properties));
-  return isPortError(state) ? `${unchecked}: ${causeOf(state)}` : state;
+  if (found === undefined) return paused;
+  const recreate = {
+    ...found,
+    source: withoutPause(found.source),
+    options: { ...options, ...FROM_EARLIEST },
+  };
+  return { ...paused, recreate };
 }
 
 /** Resumes the chosen subscriptions, and returns all of them. Idempotent. */
 export async function resumeSubscriptions(
-  context: RestateContext,
+  context: Resuming,
   paused: readonly PausedSubscription[],
   isChosen: (subscription: PausedSubscription) => boolean,
 ): Promise<PausedSubscription[]> {
-  const ids = paused.filter(isChosen).map(({ id }) => id);
-  if (ids.length > 0)
+  const now = context.clock.now();
+  const all = paused.map((one): PausedSubscription => {
+    if (!isChosen(one)) return one;
+    const { commandConfig: _file, recreate: _recreate, ...kept } = one;
+    return { ...kept, ...(one.getsNewId && { newId: deriveId(one.id, now) }), isResumed: true };
+  });
+  const resumed = all.filter(({ isResumed }) => isResumed);
+  if (resumed.length > 0)
     await patchRegister(context, SCHEMA, (bytes, version) =>
-      withSchemaVersion(withResumed(bytes, ids), version),
+      withSchemaVersion(withResumed(bytes, resumed), version),
     );
-  return paused.map((one) => ({ ...one, isResumed: ids.includes(one.id) }));
+  for (const { id } of resumed) await rm(locateCommandConfig(context, id), { force: true });
+  return all;
 }
 
-/** Resumes the subscriptions whose groups Kafka shows to be rewound. The partitions must have leaders. */
-export async function resumeRewound(context: RestateContext): Promise<PausedSubscription[]> {
+/** An id is a ULID: 48 bits of time, and 80 that make it unique. */
+function deriveId(former: string, now: number): string {
+  const ulid = (BigInt(Math.floor(now)) << 80n) | BigInt(`0x${sha256(former).slice(0, 20)}`);
+  return formatSubscriptionId(ulid >> 64n, BigInt.asUintN(64, ulid));
+}
+
+/** Resumes the subscriptions whose original topic and rewound group Kafka shows. The partitions must have leaders. */
+export async function resumeRewound(context: Resuming): Promise<PausedSubscription[]> {
   const paused = await inspectSubscriptions(context);
-  return await resumeSubscriptions(context, paused, ({ position }) => position === 'rewound');
+  const isReady = ({ position, topicState }: PausedSubscription): boolean =>
+    position === 'rewound' && topicState === undefined;
+  return await resumeSubscriptions(context, paused, isReady);
 }

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
 import { StandbyFollowerProcess } from '../../../support/restate/dataFollower.ts';
 import {
+  awaitCommit,
   readItems,
   rewindAsPrinted,
   startShop,
@@ -12,7 +12,7 @@ import { eventually } from '../../../support/restate.ts';
 const APPLY = ['--apply', '--yes'];
 
 test('a failover pauses the subscriptions, and delivers the events that only production had received', async () => {
-  const { shop, brokers, group, sent, send, awaitDelivery } = await startSubscribed();
+  const { shop, brokers, sent, send, awaitDelivery } = await startSubscribed();
   await shop.follow();
   const standby = await startShop({ standbyOf: shop });
   const follower = new StandbyFollowerProcess(standby.config);
@@ -24,7 +24,7 @@ test('a failover pauses the subscriptions, and delivers the events that only pro
   await shop.stopFollowing();
   await send(0, 'a2', 'b2');
   await awaitDelivery();
-  await eventually('the commits', async () => (await readKafkaState(group)).committed.at(0)?.offset === 4n);
+  await awaitCommit(brokers, 4n);
   await shop.crash();
   await send(0, 'a3');
 

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { judgePosition } from '../../../../src/core/restate/application/kafkaPosition.ts';
-import { describeRewind, OffsetLedger } from '../../../../src/core/restate/application/subscriptions.ts';
-import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
+import { OffsetLedger } from '../../../../src/core/restate/application/offsetLedger.ts';
+import { formatReceived, parseReceived } from '../../../../src/core/restate/application/receivedEvents.ts';
+import { describeSubscriptions } from '../../../../src/core/restate/application/subscriptions.ts';
+import { useTopic } from '../../../../src/engines/restate/client/kafka.ts';
 import { decodeValue, encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import {
   listSubscriptions,
@@ -37,45 +38,28 @@ test.each([
   ['is the first lost event if none is restored', { lost: '0:9 1:8' }, 8n],
 ])('the offset %s', (_, events, offset) => expect(findOffset(events)).toBe(offset));
 
-const TOPIC = { first: at(0, 0), afterPause: at(100, 100) };
-
-test.each([
-  ['rewound', at(8, 3), at(8, 0)],
-  ['rewound', at(), at()],
-  ['ahead', at(8, 3), at(8, 4)],
-  ['ahead', at(8, 3), at(8)],
-  ['unchecked', at(8), at(8, 4)],
-])('a group is %s (case %#)', (position, wanted, committed) =>
-  expect(judgePosition(wanted, wanted, { ...TOPIC, committed }).position).toBe(position),
-);
-
-test.each([
-  ['is new and empty', { afterPause: at(0, 0) }],
-  ['ends below the highest received event, but above the wanted one', { afterPause: at(9, 100) }],
-  ['has lost a partition', { first: at(0), afterPause: at(100) }],
-])('a topic counts as replaced if it %s', (_, topic) => {
-  const verdict = judgePosition(at(8, 3), at(10, 3), { ...TOPIC, committed: at(0, 0), ...topic });
-  expect(verdict).toMatchObject({ position: 'ahead', topicState: 'replaced' });
+test('the snapshots show an event that the first record has overtaken', () => {
+  const ledger = new OffsetLedger(CUT);
+  const event = (offset: bigint) => ({ subscription: 's', partition: 0, offset });
+  ledger.addRestored(0, event(11n), CUT);
+  expect(ledger.listUnsettled('s')).toEqual([0]);
+  ledger.addEarlier(event(9n));
+  expect(ledger.findOffsets('s')).toEqual([{ partition: 0, offset: 10n }]);
 });
 
-test('a topic that ends exactly after the highest received event is intact', () => {
-  const kafka = { committed: at(8, 3), first: at(8, 3), afterPause: at(10, 3) };
-  expect(judgePosition(at(8, 3), at(10, 3), kafka).position).toBe('rewound');
-});
-
-test('a group is rewound only to the oldest event that the topic has, and the expired ones are named', () => {
-  const judge = (committed) => judgePosition(at(8, 3), at(8, 3), { ...TOPIC, first: at(20, 0), committed });
-  const expired = { position: 'ahead', topicState: 'expired', offsets: at(20, 3) };
-  expect(judge(at(8, 3))).toEqual({
-    ...expired,
-    reason: expect.stringMatching(/8 to 19 of partition 0.*would skip/),
-  });
-  expect(judge(at(20, 3))).toEqual({ ...expired, reason: expect.stringMatching(/as far as possible/) });
-});
-
-test('a group whose offset has expired would skip events, although that offset is low', () => {
-  const kafka = { ...TOPIC, first: at(5, 0), committed: at(0, 0) };
-  expect(judgePosition(at(8, 3), at(8, 3), kafka).position).toBe('ahead');
+test('a run stands for the events between the first gap and the remembered ones', () => {
+  const ledger = new OffsetLedger(CUT);
+  for (let offset = 0n; offset < 8_000n; offset += 2n) {
+    const fingerprint = { offset, at: -1, content: 'a' };
+    ledger.addRestored(
+      0,
+      { subscription: 's', partition: 3, offset, fingerprint },
+      offset < 7_000n ? 0 : CUT,
+    );
+  }
+  const received = ledger.findReceived('s');
+  expect(received.get(3)).toMatchObject({ last: { length: 128 }, run: { count: 501 } });
+  expect(parseReceived(formatReceived(received))).toEqual(received);
 });
 
 const SUBSCRIPTION = {
@@ -85,6 +69,7 @@ const SUBSCRIPTION = {
   brokers: 'k:9092',
   offsets: at(8, 3),
   pausedAt: 1_700_000_000_000,
+  received: '0 7:5:ab',
 };
 
 function encodeSchema(properties: Record<string, string> = {}): Uint8Array {
@@ -98,10 +83,8 @@ function encodeSchema(properties: Record<string, string> = {}): Uint8Array {
 
 test('a paused subscription keeps its offsets, and is the same as before once it is resumed', () => {
   const paused = withPaused(withPaused(encodeSchema(), [SUBSCRIPTION]), [SUBSCRIPTION]);
-  expect(listSubscriptions(paused)).toEqual([
-    { subscription: SUBSCRIPTION, isPaused: true, properties: expect.anything() },
-  ]);
-  expect(decodeValue(withResumed(paused, ['sub_1']))).toEqual(decodeValue(encodeSchema()));
+  expect(listSubscriptions(paused)).toMatchObject([{ subscription: SUBSCRIPTION, isPaused: true }]);
+  expect(decodeValue(withResumed(paused, [{ id: 'sub_1' }]))).toEqual(decodeValue(encodeSchema()));
 });
 
 test('brokers that need credentials and an unreadable register are recognized', () => {
@@ -112,7 +95,7 @@ test('brokers that need credentials and an unreadable register are recognized', 
 });
 
 test('the commands that rewind a group are quoted for a shell', () => {
-  expect(describeRewind(SUBSCRIPTION).slice(1)).toEqual([
+  expect(describeSubscriptions([{ ...SUBSCRIPTION, position: 'ahead' }]).slice(2, 4)).toEqual([
     "    printf '%s\\n' orders,0,8 orders,1,3 > sub_1.csv",
     "    kafka-consumer-groups.sh --bootstrap-server k:9092 --group 'my group' --reset-offsets --from-file sub_1.csv --execute",
   ]);
@@ -128,7 +111,7 @@ test.each(['', 'HTTP/1.1 400 Bad Request\r\n\r\n', '\0\0\0\x08\0\0\0\x01\0\0\0\0
     onTestFinished(() => void server.close());
     await once(server, 'listening');
     const brokers = `PLAINTEXT://127.0.0.1:${(server.address() as AddressInfo).port}`;
-    const reading = readKafkaState({ ...SUBSCRIPTION, brokers }, {}, hurriedClock());
+    const reading = useTopic({ ...SUBSCRIPTION, brokers }, {}, () => {}, hurriedClock());
     await expect(reading).rejects.toThrow('Kafka at');
   },
 );

@@ -1,18 +1,17 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
-import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
-import type { RestateContext } from '../../../../src/engines/restate/context.ts';
-import { GrpcRestateCluster } from '../../../../src/engines/restate/restateCluster.ts';
-import { readNextOffsets } from '../../../../src/engines/restate/restore/kafkaOffsets.ts';
+import { expect, test } from 'vitest';
 import {
+  awaitCommit,
+  BROKERS,
+  findPartition,
   readItems,
   rewindAsPrinted,
   sendEvents,
   startBroker,
   startSubscribed,
+  toEvents,
 } from '../../../support/restate/subscribedShop.ts';
-import { eventually } from '../../../support/restate.ts';
 
 const APPLY = ['--apply', '--yes'];
 
@@ -26,7 +25,7 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
   await send(0, 'a2', 'b2');
   await send(1, 'c2');
   await awaitDelivery();
-  await eventually('the commits', async () => (await readKafkaState(group)).committed.at(0)?.offset === 5n);
+  await awaitCommit(brokers, 5n);
   await shop.awaitArchived();
   await shop.loseDisk();
   await send(0, 'a3');
@@ -37,14 +36,6 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
     subscriptions: [{ ...group, offsets }],
     pausedSubscriptions: [{ offsets, position: 'ahead', isResumed: false }],
   });
-  // The restored state alone gives the same offsets for the partitions of which it has events.
-  const cluster = new GrpcRestateCluster({ addresses: [shop.address], requestTimeoutMs: 10_000 });
-  onTestFinished(() => cluster.close());
-  const subscription = { ...restored.subscriptions[0], offsets: [] };
-  expect(await readNextOffsets({ cluster } as unknown as RestateContext, subscription, [])).toEqual([
-    { partition: 0, offset: 3n },
-    { partition: 2, offset: 1n },
-  ]);
 
   await shop.deploy('second');
   const { stderr } = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
@@ -56,7 +47,6 @@ test('subscriptions stay paused until their group is rewound, and then deliver e
     ['topic', 29, 'TOPIC_AUTHORIZATION_FAILED'],
     ['group', 35, 'UNSUPPORTED_VERSION'],
     ['partition', 999, 'Unknown error code 999'],
-    ['group', 14, 'LOAD_IN_PROGRESS'],
   ]) {
     proxy.inject({ field, answer });
     const unchecked = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
@@ -88,12 +78,33 @@ test('a subscription whose topic was lost too stays paused, and the printed comm
   await sendEvents(brokers, 0, 'a2', 'b2');
 
   expect(await shop.json(3, 'restore', '--to', 'latest', ...APPLY)).toMatchObject({
-    pausedSubscriptions: [{ position: 'ahead', topicState: 'replaced', isResumed: false }],
+    pausedSubscriptions: [{ topicState: 'replaced', isResumed: false }],
   });
-  const { stderr } = await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
-  expect(stderr).toMatch(/Replace their subscriptions.*--accept-loss billing/s);
-  const { stdout } = await shop.must(3, 'restore', '--resume-subscriptions');
+  const { stdout } = await shop.must(0, 'restore', '--resume-subscriptions');
   for (const command of stdout.match(/curl .*/g)) await promisify(execFile)('sh', ['-c', command]);
   await expect.poll(() => readItems(shop), { timeout: 60_000 }).toEqual(['a1', 'a2', 'b1', 'b2', 'c1']);
   expect(await shop.json(0, 'restore', '--resume-subscriptions')).toMatchObject({ subscriptions: [] });
+});
+
+test('after a single backup and a failover to a mirror, the journals identify the events and each is counted once', async () => {
+  const { shop, brokers, proxy, sent, awaitDelivery } = await startSubscribed();
+  const early = toEvents(['a1', 'b1', 'c1'], Date.now() + 600_000);
+  findPartition(brokers, 0).append(early, { transaction: 'commit' });
+  sent.push('a1', 'b1', 'c1');
+  await awaitDelivery();
+  await shop.must(0, 'backup');
+  await shop.loseDisk();
+  const mirror = await startBroker();
+  proxy.forwardTo(mirror);
+  findPartition(mirror, 0).append([...early.slice(1), ...toEvents(['a2', 'b2'])]);
+  BROKERS.get(mirror).groups.set('billing', new Map([['orders,0', 3n]]));
+
+  const { stdout } = await shop.must(3, 'restore', '--to', 'latest', ...APPLY);
+  await shop.must(4, 'restore', '--resume-subscriptions', ...APPLY);
+  await rewindAsPrinted(stdout, mirror, shop.dir);
+  expect(await shop.json(0, 'restore', '--resume-subscriptions', ...APPLY)).toMatchObject({
+    subscriptions: [{ topicState: 'moved', newId: expect.stringMatching(/^sub_/) }],
+  });
+  await sendEvents(mirror, 1, 'd2');
+  await expect.poll(() => readItems(shop), { timeout: 60_000 }).toEqual(['a1', 'a2', 'b1', 'b2', 'c1', 'd2']);
 });

@@ -1,18 +1,27 @@
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { readKafkaState } from '../../../../src/engines/restate/client/kafka.ts';
+import { hashContent } from '../../../../src/core/restate/application/receivedEvents.ts';
+import { useTopic } from '../../../../src/engines/restate/client/kafka.ts';
+import { toArray } from '../../../../src/system/concurrency.ts';
 import { makeCertificates } from '../../../support/etcdTls.ts';
 import { type Fault, hurriedClock, startFaultyBroker } from '../../../support/restate/faultyBroker.ts';
 import { secureBroker } from '../../../support/restate/securedBroker.ts';
-import { commitOffsets, startBroker } from '../../../support/restate/subscribedShop.ts';
+import { BROKERS, startBroker } from '../../../support/restate/subscribedShop.ts';
 
 const GROUP = { group: 'billing', topic: 'orders' };
 
 const read = (brokers: string, properties = {}) =>
-  readKafkaState({ ...GROUP, brokers }, properties, hurriedClock()).then(({ committed }) => committed);
+  useTopic(
+    { ...GROUP, brokers },
+    properties,
+    ({ partitions }) => partitions.flatMap(({ committed }) => committed ?? []),
+    hurriedClock(),
+  );
 
 async function makeDirectory(): Promise<string> {
   const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-kafka-'));
@@ -45,10 +54,8 @@ const PERMANENT: [Fault['field'], Fault['answer'], string][] = [
 
 test('retries the retriable errors, and names every error that remains', async () => {
   const broker = await startBroker();
-  const file = join(await makeDirectory(), 'offsets.csv');
-  await writeFile(file, 'orders,0,16\n');
-  await commitOffsets(broker, file);
-  const committed = [{ partition: 0, offset: 16n }];
+  BROKERS.get(broker).groups.set('billing', new Map([['orders,0', 16n]]));
+  const committed = [16n];
   const { brokers, inject, hits } = await startFaultyBroker(broker);
   const answer = (fault: Fault) => {
     inject(fault);
@@ -66,6 +73,22 @@ test('retries the retriable errors, and names every error that remains', async (
     expect.soft(await answer({ field, answer: code }), row).toContain(name);
     expect.soft(hits(), row).toBe(1);
   }
+});
+
+test("reads the batches of librdkafka's producer with every kind of compression", async () => {
+  const codecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'];
+  const script = new URL('../../../support/kafka/compressed.py', import.meta.url).pathname;
+  // Debian installs `confluent_kafka` for this interpreter only.
+  const mock = spawn('/usr/bin/python3', [script, ...codecs], { stdio: ['pipe', 'pipe', 'inherit'] });
+  onTestFinished(() => void mock.kill());
+  const brokers = String((await once(mock.stdout, 'data'))[0]).trim();
+  expect(await useTopic({ ...GROUP, brokers }, {}, (topic) => toArray(topic.read(0, 0n, 5n)))).toEqual(
+    codecs.map((codec, index) => ({
+      offset: BigInt(index),
+      at: 7,
+      content: hashContent(Buffer.from(codec), Buffer.from(codec.repeat(50_000))),
+    })),
+  );
 });
 
 test('uses the next bootstrap server if the first one is down', async () => {

@@ -20,7 +20,11 @@ import { nodeStep, startNodeStep, stopNodeStep } from '../../../../engines/resta
 import { beginWith } from '../../../../engines/restate/observe/partitionSnapshots.ts';
 import { findTail } from '../../../../engines/restate/observe/tails.ts';
 import { freezeElections, mayPassWhileFilling } from '../../../../engines/restate/registers/patch.ts';
-import { pauseSubscriptions, resumeRewound } from '../../../../engines/restate/restore/subscriptions.ts';
+import {
+  pauseSubscriptions,
+  type Resuming,
+  resumeRewound,
+} from '../../../../engines/restate/restore/subscriptions.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { type Procedure, summarized } from '../../../../plans/steps.ts';
 import type { Repository } from '../../../../repository/repository.ts';
@@ -39,6 +43,7 @@ import {
 } from './draft.ts';
 
 interface RestoreInput extends RestateApplying<RestoreRegistersPlan> {
+  readonly config: Resuming['config'];
   readonly point: RestatePoint;
   readonly keep: RegisterKeep;
   readonly reporter: Reporter;

@@ -173,16 +173,28 @@ export class Fabric implements RecordAccess {
     });
   }
 
-  async askLastReceived(address: string, partitionId: number, producer: bigint): Promise<bigint | undefined> {
-    const halves: Field[] = [
-      [0, producer >> 64n],
-      [1, BigInt.asUintN(64, producer)],
-    ];
+  async askLastReceived(
+    address: string,
+    partitionId: number,
+    producer: bigint | string,
+  ): Promise<bigint | undefined> {
+    const id: Field =
+      typeof producer === 'string'
+        ? [1, Buffer.from(producer)]
+        : [
+            2,
+            {
+              message: [
+                [0, producer >> 64n],
+                [1, BigInt.asUintN(64, producer)],
+              ],
+            },
+          ];
     const reply = await this.#call(address, {
       service: SERVICE.partitionLeader,
       type: 'DedupSequenceNrQueryRequest',
       sortCode: BigInt(partitionId),
-      payload: encodeMessage([[2, { message: halves }]]),
+      payload: encodeMessage([id]),
       changes: false,
     });
     if (decoded(address, () => reply.message(1).has(1)))
