@@ -1,7 +1,5 @@
 import kafkajs, { type Cluster } from 'kafkajs';
-// @ts-expect-error The package has no types.
 import snappyCodec from 'kafkajs-snappy';
-// @ts-expect-error The package has no types.
 import lz4 from 'lz4js';
 import { type Fingerprint, hashContent } from '../../../core/restate/application/receivedEvents.ts';
 import { inflate } from '../format/zstandard.ts';
@@ -13,7 +11,7 @@ const toCodec = (decode: (bytes: Buffer) => Uint8Array) => () => ({
   decompress: (bytes: Buffer): Buffer => Buffer.from(decode(bytes)),
 });
 CompressionCodecs[CompressionTypes.Snappy] = snappyCodec;
-CompressionCodecs[CompressionTypes.LZ4] = toCodec(lz4.decompress);
+CompressionCodecs[CompressionTypes.LZ4] = toCodec((bytes) => lz4.decompress(bytes));
 CompressionCodecs[CompressionTypes.ZSTD] = toCodec(inflate);
 
 interface Fetched {

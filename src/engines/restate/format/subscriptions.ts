@@ -31,7 +31,7 @@ export interface StoredSubscription {
   readonly properties: Readonly<Record<string, string>>;
   /** Those of them that it does not take from its Kafka cluster. */
   readonly options: Readonly<Record<string, string>>;
-  /** Its handler belongs to a plain service, and not to an object or a workflow. */
+  /** False only if its handler is known to belong to an object or a workflow. Some encodings hide that. */
   readonly callsService: boolean;
 }
 
@@ -62,7 +62,7 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
       isPaused: String(cluster).startsWith(PAUSED),
       properties,
       options,
-      callsService: target.Service !== undefined,
+      callsService: target.VirtualObject === undefined && target.Workflow === undefined,
     };
   });
 }

@@ -65,7 +65,11 @@ describe.each(ENCODINGS)('deployments in the encoding %s', (encoding) => {
     const offsets = [{ partition: 1, offset: 8n }];
     const paused = withPaused(stored.bytes, [{ ...subscription, offsets }]);
     expect(listSubscriptions(paused)).toMatchObject([{ isPaused: true, subscription: { offsets } }]);
-    expect(decodeSchema(withResumed(paused, [subscription.id]))).toEqual(decodeSchema(stored.bytes));
+    const newId = subscription.id.replace(/.$/, '0');
+    expect(listSubscriptions(withResumed(paused, [{ ...subscription, newId }]))).toMatchObject([
+      { isPaused: false, subscription: { id: newId, group: subscription.group } },
+    ]);
+    expect(decodeSchema(withResumed(paused, [subscription]))).toEqual(decodeSchema(stored.bytes));
   });
 
   test('are mapped for a copy, which keeps no address and no credential of the original', () => {
