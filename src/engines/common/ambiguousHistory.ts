@@ -17,7 +17,8 @@ export class AmbiguousHistory extends DrError {
       message: `${problem}${lines.join('')}`,
       hint:
         'Repeat the command with the --from option of the history that your applications were using. ' +
-        'For a rehearsal or a staging copy, also pass --as-copy.',
+        'For a rehearsal or a staging copy, also pass --as-copy. ' +
+        'A playbook can ask this only at a terminal, so a script runs `restore` itself.',
       context: { histories },
     });
     this.histories = histories;

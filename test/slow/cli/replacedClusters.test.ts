@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { DAY_MS } from '../../../src/core/quantities.ts';
+import { findProduction } from '../../../src/engines/restate/standby/observe.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { writePromotion } from '../../../src/repository/restate/bases/promotions.ts';
 import { findLineage, listRecentlyReplaced } from '../../../src/repository/restate/lineage.ts';
@@ -155,4 +156,14 @@ test('a restore asks whether the last replacement was a rehearsal, for every kin
     '--from takes the id of one cluster',
   );
   expect((await plan('--to', 'latest', '--from', '8'))?.context?.histories).toBeUndefined();
+});
+
+test('a standby is seeded through promotions, but from a restored cluster only if it is configured', async () => {
+  await promote(7n, 8n, 120);
+  expect(await findProduction(first.sets(), 7n)).toBe(8n);
+  await restore(8n, 9n, 200);
+  await expect(findProduction(first.sets(), 7n)).rejects.toThrow('If it was a rehearsal');
+  expect(await findProduction(first.sets(), 9n)).toBe(9n);
+  await new SampleArchive(first.repository, 8n).addBase(400);
+  expect(await findProduction(first.sets(), 7n)).toBe(8n);
 });

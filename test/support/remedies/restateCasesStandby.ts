@@ -1,3 +1,4 @@
+import { parse } from 'yaml';
 import { interruptAt } from '../obedient/interrupt.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
@@ -108,8 +109,10 @@ export const STANDBY_CASES: readonly RestateCase[] = [
     tasks: [
       [
         /Empty the nodes of the standby/,
-        async ({ west }) => {
+        async ({ east, west }) => {
+          await west.configure({ cluster: parse(await east.cli.text('vlog-dr.yaml')).cluster });
           await west.cli.must(0, 'empty-nodes', '--set-aside', 'b1', '--apply', '--yes');
+          await west.follow().until('following');
           await west.caughtUp();
         },
       ],

@@ -207,7 +207,8 @@ export const BACKUP_FINDINGS = {
     engines: ['restate'],
     meaning: 'The archive no longer continues the records of the standby, which must be seeded again.',
     summary: 'The standby can no longer follow production, and must be seeded again.',
-    remedy: 'Empty the nodes of the standby. Its replicator then seeds it again.',
+    remedy:
+      'Empty the nodes of the standby. Its replicator then seeds it again. After a restore of production, first set the new `cluster.fingerprint`, and restart the replicator.',
   },
   STANDBY_DEGRADED: {
     severity: 'warning',

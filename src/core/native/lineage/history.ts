@@ -32,8 +32,6 @@ export interface HistoryObservation {
   readonly clusters: ReadonlyMap<ClusterId, ObservedCluster>;
   /** Present if the configured cluster shares its name with another one, and was neither restored nor declared a new start. */
   readonly unlinked?: { readonly clusterId: ClusterId; readonly firstBackupAt: number | undefined };
-  /** The replacements that the operator has declared production. */
-  readonly declared?: readonly ClusterId[];
 }
 
 /** Lists the clusters whose history may be meant. With more than one, the operator must choose. */
@@ -56,12 +54,13 @@ export function withDoubted(observed: HistoryObservation, offered: readonly Clus
   const { lineage, clusters, destination } = observed;
   const configured = findConfigured(observed);
   const own = lineage.withReplacements(listOf(configured));
+  const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
   const unsettled = offered.filter(
     (id) => configured === undefined || (id !== configured && own.includes(id)),
   );
   const replaced = listReplacedInDoubt(observed, offered, (id, earlier) =>
     configured === undefined
-      ? isNewCluster(lineage.findRestore(id)?.restoredAt, clusters.get(id)?.lastAt ?? 0)
+      ? isNewCluster(Math.max(lineage.findRestore(id)?.restoredAt ?? 0, findLastAt(earlier)), findLastAt(id))
       : own.includes(earlier) && id !== destination.clusterId,
   );
   const demoted = unsettled.flatMap((id) => listRecentlyDemoted(observed, id));
@@ -86,10 +85,10 @@ function listRecentlyDemoted(observed: HistoryObservation, production: ClusterId
 
 /**
  * Lists the clusters that the `offered` ones have replaced, if those restores may have been rehearsals while production was
- * down. That is ruled out if the operator has declared a replacement production, or if `mayBeRehearsal` denies it.
+ * down. `backup --as-production` does not rule that out, because it may have been run on the rehearsal.
  */
 function listReplacedInDoubt(
-  { lineage, clusters, declared = [] }: HistoryObservation,
+  { lineage, clusters }: HistoryObservation,
   offered: readonly ClusterId[],
   mayBeRehearsal: (replacement: ClusterId, replaced: ClusterId) => boolean,
 ): ClusterId[] {
@@ -98,7 +97,7 @@ function listReplacedInDoubt(
   let differs = false;
   for (const id of visited) {
     const restore = lineage.findRestore(id);
-    if (restore === undefined || declared.includes(id)) continue;
+    if (restore === undefined) continue;
     for (const { clusterId } of restore.replaces) {
       if (visited.has(clusterId) || !mayBeRehearsal(id, clusterId)) continue;
       visited.add(clusterId);
@@ -221,8 +220,11 @@ export function listReplaced(observed: HistoryObservation, history: ClusterId): 
   const { lineage, clusters, destination } = observed;
   if (destination.asCopy) return [];
   const own = listOwn(observed);
-  // A choice of an undecided copy says that it has replaced its original.
-  const isUndecided = listUndecided(observed, chooseByRecords(observed)).includes(history);
+  // A choice of an undecided or demoted copy says that it has replaced its original.
+  const isUndecided =
+    listUndecided(observed, chooseByRecords(observed)).includes(history) ||
+    (lineage.isCopy(history) &&
+      lineage.listConnected(history).some((id) => lineage.findRestore(id)?.isDemoted));
   const chosen = listOf(history, isUndecided && lineage.findOriginal(history));
   const related = chosen.flatMap((id) => lineage.listConnected(id));
   const isOwn = own.some((id) => related.includes(id));

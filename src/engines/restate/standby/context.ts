@@ -5,7 +5,7 @@ import type { RestateConnection } from '../connection.ts';
 export interface Standby extends RestateConnection {
   readonly backups: SetBackups;
   /**
-   * The fingerprint in the configuration: that of production, or of a cluster that production has replaced.
+   * The fingerprint in the configuration: that of production, or of a cluster that a promotion has replaced.
    */
   readonly configured: bigint;
 }

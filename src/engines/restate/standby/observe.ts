@@ -1,5 +1,5 @@
 import { largest } from '../../../core/compare.ts';
-import { causeOf, isFailure } from '../../../core/errors.ts';
+import { causeOf, isFailure, PortError } from '../../../core/errors.ts';
 import type { Services } from '../../../core/restate/application/services.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
 import { canExtend } from '../../../core/restate/logs/endLog.ts';
@@ -14,6 +14,7 @@ import type { StandbyObservation } from '../../../core/restate/standby/standbyHe
 import { CHAINS, lastReplicated, NODES } from '../../../core/restate/values.ts';
 import { listRelatedBranches } from '../../../repository/restate/bases/branches.ts';
 import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
+import { describeCluster, findLineage } from '../../../repository/restate/lineage.ts';
 import { findArchiveEnd } from '../../../repository/restate/records/archiveEnd.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { SetBackups } from '../../../repository/restate/registerSets.ts';
@@ -94,10 +95,13 @@ export async function observeArchive(
       findCurrentCluster(backups, BigInt(source.fingerprint)).then(String),
     ]);
     const newest = histories.at(-1);
-    if (current !== source.fingerprint && current !== fingerprint)
+    const isOther = current !== source.fingerprint && current !== fingerprint;
+    if (isOther && !(await hasOutlivedRestores(backups, BigInt(source.fingerprint))))
       return {
         replacedBy: current,
-        outdated: `A restore or a promotion has replaced production with cluster ${current}.`,
+        outdated:
+          `A restore or a promotion has replaced production with cluster ${current}. If that was only a rehearsal, ` +
+          `keep this standby as it is. Otherwise set its \`cluster.fingerprint\` to "${current}", and restart its replicator.`,
       };
     if (newest === undefined) return { failure: `It has no archive of cluster ${source.fingerprint}.` };
     const until = Math.max(...histories.map(({ completeUntil = 0 }) => completeUntil));
@@ -130,6 +134,31 @@ export async function findCurrentCluster(backups: SetBackups, configured: bigint
     if (next !== undefined) line.add(next);
   }
   return BigInt([...line].at(-1) ?? configured);
+}
+
+/** Whether the cluster has later backups than all that were restored from it, so that those were rehearsals. */
+async function hasOutlivedRestores(backups: SetBackups, fingerprint: bigint): Promise<boolean> {
+  if ((await readPromotion(backups.repository, fingerprint)) !== undefined) return false;
+  const { current, withLaterData } = await findLineage(backups, fingerprint);
+  return current === fingerprint && withLaterData.length === 0;
+}
+
+/** Finds the cluster from which a standby is seeded. It follows promotions, but never guesses that a restore was real. */
+export async function findProduction(backups: SetBackups, configured: bigint): Promise<bigint> {
+  let production = configured;
+  for (const seen = new Set<bigint>(); !seen.has(production); ) {
+    seen.add(production);
+    production = BigInt((await readPromotion(backups.repository, production))?.successor ?? production);
+  }
+  const current = await findCurrentCluster(backups, production);
+  if (current === production || (await hasOutlivedRestores(backups, production))) return production;
+  throw new PortError('unavailable', {
+    subject: 'seed the standby',
+    message:
+      `cluster ${await describeCluster(backups, current)} was restored in place of cluster ${production}. If it is ` +
+      `production, set \`cluster.fingerprint\` to "${current}", and restart the replicator. If it was a rehearsal, ` +
+      'stop it, and back up production',
+  });
 }
 
 export interface Preview {

@@ -25,7 +25,7 @@ import { observeTarget } from '../restore/target.ts';
 import type { Standby } from './context.ts';
 import { CutFinder } from './cutFinder.ts';
 import { withIntendedReplication } from './intendedReplication.ts';
-import { findCurrentCluster } from './observe.ts';
+import { findProduction } from './observe.ts';
 import { Replicator } from './replicator.ts';
 import { enterPhase, readRegister, type StoredState, saveServices, writeState } from './state.ts';
 
@@ -43,7 +43,7 @@ export async function beginSeeding(standby: Standby, begun?: StoredState): Promi
   const { backups, reporter } = standby;
   const fingerprint = begun
     ? BigInt(begun.source.fingerprint)
-    : await findCurrentCluster(backups, standby.configured);
+    : await findProduction(backups, standby.configured);
   for await (const { source, tail } of listContinuedSources(backups.repository, fingerprint)) {
     try {
       const state = await seedFrom(standby, source, tail, begun);

@@ -1,5 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { expect, test, vi } from 'vitest';
+import { parse } from 'yaml';
 import { CHAINS, EPOCH_PREFIX, lastReplicated } from '../../../../src/core/restate/values.ts';
 import { decodeChains, decodeEpoch } from '../../../../src/engines/restate/format/decode.ts';
 import { encodeEpoch } from '../../../../src/engines/restate/format/encode.ts';
@@ -243,8 +244,13 @@ describeWith('s3', 'a standby of three nodes', () => {
       needs: ['--production-fenced', '--accept-loss cluster'],
     });
     await empty(west);
-    expect(await follower.until('following', 2)).toMatchObject({ source: fingerprint });
-    await awaitAlarm(follower, 'seedAgain', 'cleared');
+    // The restore may have been a rehearsal, so the configuration must name its cluster.
+    await awaitAlarm(follower, 'standbyFailing');
+    await follower.stop();
+    await west.configure({
+      cluster: { name: parse(await west.cli.text('vlog-dr.yaml')).cluster.name, fingerprint },
+    });
+    expect(await west.follow().until('following')).toMatchObject({ source: fingerprint });
 
     await sandbox.until(sandbox.startLoad(), 40);
     await sandbox.startJobs();

@@ -188,12 +188,14 @@ describe('after a rehearsal without --as-copy, during which production was down'
     expect(await listForInit(site, rehearsal)).toEqual([real, rehearsal.configured].sort());
     const stale = await site.beside({ id: CLUSTER_ID });
     const { histories } = await stale.plan().catch((error) => error);
-    expect(histories.map((one) => one.clusterId)).toEqual([rehearsal.configured, real]);
+    expect(histories.map((one) => one.clusterId)).toEqual([CLUSTER_ID, rehearsal.configured, real]);
 
-    await declareProduction(site.open().cluster);
+    site.lose();
+    expect(await site.restore('latest', { from: real })).toBe('abc');
+    await site.archive('d');
     expect(await site.codes()).not.toContain('RESTORED_ELSEWHERE');
     site.lose();
-    expect(await site.restore()).toBe('abc');
+    expect(await site.restore()).toBe('abcd');
   });
 });
 
@@ -236,7 +238,7 @@ test.each([
   expect((await old.codes()).includes('RESTORED_ELSEWHERE')).toBe(which === 'moved');
   old.lose();
   await expect(declareProduction(old.open().cluster)).rejects.toMatchObject({ code: 'E_METASTORE_LOST' });
-  expect(await old.restore()).toBe(expected);
+  expect(await (which === 'old' ? old.restore() : old.restoreReplacement())).toBe(expected);
 });
 
 test('a copy can become production', async () => {
@@ -246,7 +248,10 @@ test('a copy can become production', async () => {
   await copy.archive('t');
   await declareProduction(copy.open().cluster);
   site.lose();
-  expect(await site.restore()).toBe('at');
+  // The declaration may have been a mistake, so the configuration of the former production is asked.
+  await expect(site.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+  copy.lose();
+  expect(await copy.restore()).toBe('at');
 });
 
 test('a copy stays production if the record of that decision is damaged', async () => {
@@ -257,7 +262,7 @@ test('a copy stays production if the record of that decision is damaged', async 
   await copy.archive('t');
   await site.rot((await listRecords(site.world.repository, copy.configured))[0].key);
   site.lose();
-  expect(await site.restore()).toBe('at');
+  expect(await site.restoreReplacement()).toBe('at');
 });
 
 test('a restore never reuses the id of a cluster whose folders were deleted', async () => {
@@ -527,9 +532,10 @@ describe('origins that 0.6.0 recorded', () => {
     ['restored cluster', 'at'],
   ])('--as-production on the %s settles that question', async (chosen, entries) => {
     const { site, other } = await renamed();
-    await declareProduction((chosen === 'source' ? site : other).open().cluster);
-    site.lose();
-    expect(await site.restore()).toBe(entries);
+    const declared = chosen === 'source' ? site : other;
+    await declareProduction(declared.open().cluster);
+    declared.lose();
+    expect(await declared.restore()).toBe(entries);
   });
 
   test.each([

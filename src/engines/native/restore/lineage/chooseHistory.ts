@@ -65,12 +65,7 @@ export async function observeHistories(
     // Unrelated clusters may share the repository, with permissions of their own.
     await (connected.length === 0 || connected.includes(id) ? observe() : ignorePortError(observe, 'denied'));
   }
-  const declared: ClusterId[] = [];
-  const mayCount = connected.length === 0 ? restored : own.flatMap((id) => lineage.listAllReplacements(id));
-  for (const clusterId of mayCount)
-    if (await ignorePortError(() => isDeclared({ repository, clusterId }), 'denied'))
-      declared.push(clusterId);
-  const observed = { reader, destination, lineage, clusters, declared };
+  const observed = { reader, destination, lineage, clusters };
   const toMeasure = listToMeasure(observed);
   for (const [id, cluster] of clusters)
     if (toMeasure.includes(id)) clusters.set(id, { ...cluster, entries: (await reader.measure(id)).entries });

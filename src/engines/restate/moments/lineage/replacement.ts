@@ -91,9 +91,11 @@ export async function chooseHistory(
     if (from === undefined) return { current: connection, otherCandidates: [] };
     throw usageError(`--from ${from} needs \`cluster.fingerprint\` in the configuration.`);
   }
-  const { current, inDoubt, otherCandidates: others } = lineage;
+  const { current, inDoubt, isPromoted, otherCandidates: others } = lineage;
   const choices = [...inDoubt, current, ...others];
-  const chosen = choices.find((one) => String(one) === from);
+  const chosen = listOf(...choices, !isPromoted && connection.fingerprint).find(
+    (one) => String(one) === from,
+  );
   if (chosen !== undefined) return { current: withFingerprint(connection, chosen), otherCandidates: [] };
   if (from !== undefined || inDoubt.length > 0) {
     const { url } = backups.repository;
