@@ -137,10 +137,13 @@ export class Bucket {
   /** The drivers of real stores decide in `download` whether a failure is an outage or damage. */
   #download(key: string): Promise<Uint8Array | undefined> {
     const attempt = { signal: new AbortController().signal } as Attempt;
+    const list = (prefix: string) => this.#list(prefix);
     const client = {
       describe: () => ({ name: 'Error', codes: ['ECONNRESET'] }) as unknown as StoreFailure,
       read: async (name: string) => this.#get(name),
-      list: async ({ prefix }) => ({ names: this.#list(prefix) }),
+      async *list({ prefix }) {
+        yield { names: list(prefix) };
+      },
     };
     return download({ client, prefix: '', requests: { read: (_, request) => request(attempt) } }, key, () =>
       client.read(key),
