@@ -150,6 +150,7 @@ steps:
         Records that only the lost nodes held are given up, even if they were acknowledged, together with all later records
         in the same log. The plan shows the first lost record.
       accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
+      producers-stopped: You confirm that the listed producers send nothing until you have rewound them.
     verify: { not: { finding: LOGLET_UNSEALABLE }, writable: true }
     ifItFails: No record was deleted. Resume the playbook to continue from where it stopped.
     undo: This cannot be undone. A node that was declared lost stays out of the logs.
@@ -213,3 +214,5 @@ afterwards:
   - >-
     Run `vlog-dr backup --follow` from now on. It also saves your deployments, rules and features, so that a
     rebuild can put all of them back into the store.
+  - If the result lists producers, rewind each to its offset before you start it again.
+  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.

@@ -88,6 +88,7 @@ steps:
         Records that only the lost nodes held are given up, even if they were acknowledged, together with all later records
         in the same log. The plan shows the first lost record.
       accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
+      producers-stopped: You confirm that the listed producers send nothing until you have rewound them.
     verify: { writable: true, not: { finding: LOGLET_UNSEALABLE } }
     ifItFails: >-
       Some nodes may already be declared lost, but no record was deleted. Resume the playbook to continue from where it
@@ -146,3 +147,5 @@ afterwards:
   - Never start a node that was declared lost with its old directory. Give the replacement nodes empty directories.
   - To restore the original number of copies, start new nodes and run `vlog-dr repair --apply`.
   - If you accepted a loss, inform the owners of the services which logs and which period are affected.
+  - If the result lists producers, rewind each to its offset before you start it again.
+  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.

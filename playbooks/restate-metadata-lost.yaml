@@ -97,6 +97,7 @@ steps:
         in the same log. The plan shows the first lost record.
       accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
       old-metastore-destroyed: You confirm that no unreachable node will return with its part of the old metadata store.
+      producers-stopped: You confirm that the listed producers send nothing until you have rewound them.
     verify: { not: { finding: METASTORE_LOST }, writable: true }
     ifItFails: >-
       No record was deleted. The metadata from the nodes' memory is saved in the run's directory. Resume the playbook to
@@ -155,3 +156,5 @@ afterwards:
   - >-
     Run `vlog-dr backup --follow` from now on. It also saves your services, rules and features, which the log-servers do not
     store.
+  - If the result lists producers, rewind each to its offset before you start it again.
+  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.

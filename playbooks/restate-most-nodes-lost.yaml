@@ -158,6 +158,7 @@ steps:
         in the same log. The plan shows the first lost record.
       accept-unproven: Part of the plan could not be proven. The plan says which part, and which source would supply it.
       old-metastore-destroyed: You confirm that no unreachable node will return with its part of the old metadata store.
+      producers-stopped: You confirm that the listed producers send nothing until you have rewound them.
     verify: { not: { finding: [METASTORE_LOST, LOGLET_UNSEALABLE] }, writable: true }
     ifItFails: No record was deleted. Resume the playbook to continue from where it stopped.
     undo: This cannot be undone. A node that was declared lost stays out of the logs.

@@ -53,6 +53,7 @@ import { assessmentSchema } from './core/findings/assessment.ts';
 import { placeResultSchema } from './core/placement/members.ts';
 import { applicationResultSchema } from './core/restate/application/application.ts';
 import { recoveredRegisterSchema } from './core/restate/application/recoveredServices.ts';
+import { pausedSubscriptionSchema } from './core/restate/application/subscriptions.ts';
 import { logTailSchema, restateLogResultSchema } from './core/restate/rebuild/rebuildPlan.ts';
 import { verificationSchema } from './core/verification.ts';
 import {
@@ -99,6 +100,7 @@ const registersResultSchema = plannedResult(registersPlanSchema.shape, {
   keptAs: z.string(),
   ...applicationResultSchema.shape,
   services: z.array(recoveredRegisterSchema).exactOptional(),
+  pausedSubscriptions: z.array(pausedSubscriptionSchema).exactOptional(),
 });
 
 /** `seal` and `reconfigure` of a Restate cluster. */

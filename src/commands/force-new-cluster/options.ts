@@ -52,6 +52,11 @@ export const forceNewCluster = [
       ['--accept-unproven <LOG...>', 'apply an unproven plan for these logs or Restate nodes'],
       ['--old-metastore-destroyed', 'confirm that the old MetaStore can no longer accept writes'],
       [
+        '--producers-stopped',
+        'confirm that the clients of the ingestion API are stopped until you rewind them',
+        'restate',
+      ],
+      [
         '--set-aside <MEMBER>',
         'consent to continuing without the data of this member, observer or copy; may be repeated',
         'repeat',

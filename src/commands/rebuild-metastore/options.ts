@@ -46,6 +46,11 @@ export const rebuildMetastore = [
         'repeat',
         'restate',
       ],
+      [
+        '--producers-stopped',
+        'confirm that the clients of the ingestion API are stopped until you rewind them',
+        'restate',
+      ],
       ['--node <NAME=ID>', 'the id of a node, if no surviving data contains it', 'repeat', 'restate'],
       [
         '--check-entries <SECONDS>',

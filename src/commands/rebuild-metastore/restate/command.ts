@@ -158,5 +158,6 @@ function registersConsent(options: Options<'rebuild-metastore'>): RegistersConse
     acceptUnproven: new Set(options.list('acceptUnproven')),
     lost: new Set(options.list('lost')),
     oldMetaStoreDestroyed: options.flag('oldMetastoreDestroyed'),
+    areProducersStopped: options.flag('producersStopped'),
   };
 }

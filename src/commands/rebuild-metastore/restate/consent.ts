@@ -19,6 +19,7 @@ export interface RegistersConsent {
   /** Log ids, names or ids of nodes, and `cluster` for guesses about the other registers. */
   readonly acceptUnproven: ReadonlySet<string>;
   readonly oldMetaStoreDestroyed: boolean;
+  readonly areProducersStopped?: boolean;
   /** The names of the nodes that are declared lost. */
   readonly lost?: ReadonlySet<string>;
 }
@@ -95,7 +96,7 @@ function oldStoreCouldReturn(
  */
 export function isGiven(
   { kind, subject }: Risk,
-  { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed }: RegistersConsent,
+  { acceptLoss, acceptUnproven, lost, oldMetaStoreDestroyed, areProducersStopped = false }: RegistersConsent,
   nodes: RebuiltSet['nodes'],
 ): boolean {
   if (kind === 'accept-loss') {
@@ -107,6 +108,7 @@ export function isGiven(
   if (kind === 'accept-unproven')
     return [...spellings, ...listOf(subject !== 'cluster' && 'all')].some((one) => acceptUnproven.has(one));
   if (kind === 'lost') return spellings.some((one) => lost?.has(one));
+  if (kind === 'producers-stopped') return areProducersStopped;
   return kind === 'old-metastore-destroyed' && oldMetaStoreDestroyed;
 }
 

@@ -1,7 +1,8 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { hasConsent, planConsents } from '../../../core/consent.ts';
+import { hasConsent, planConsents, type Risk } from '../../../core/consent.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
+import { PRODUCERS_WOULD_SKIP } from '../../../core/restate/application/producers.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import { findHeldLogs } from '../../../core/restate/nodes/inspection.ts';
 import { compareRecoveries } from '../../../core/restate/nodes/lostMajority.ts';
@@ -37,6 +38,12 @@ import type { RestateExtra, RestateObservation } from '../../../engines/restate/
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
+import {
+  type PlannedSources,
+  planEventSources,
+  rewindsCluster,
+  withPausedSubscriptions,
+} from './eventSources.ts';
 import type { RebuildObservation } from './observe.ts';
 import { describeOnlyCopy, discardRisk } from './onlyCopies.ts';
 import { describeEnds, handOver, listPendingLogs, withHandedOver, withoutLateCopy } from './pendingEnds.ts';
@@ -73,10 +80,13 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     logs: rebuilt.shortLogs,
     ...omitUndefined({ dataUntil: backedUp?.dataUntil }),
   };
-  const written = withholdDeployments(
+  const inForce = withholdDeployments(
     input.isInspection ? registersForInspection(whole, rebuilt, evidence) : rebuilt.registers,
     evidence.sets,
   );
+  const isRewound = rewindsCluster(rebuilt.logs, observation);
+  const written = isRewound ? inForce.map(withPausedSubscriptions) : inForce;
+  const { sources, assumptions: ofSources } = planEventSources(observation, isRewound && !input.isInspection);
   const values = new Map(written.map((register) => [register.key, registerValue(register)]));
   const registers = written.map((register) => plannedRegister(register, values, observation));
   const verdict = verdictOfSet(rebuilt);
@@ -87,7 +97,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     pending.some((log) => log.logId === logId) &&
     !isGiven({ kind: 'accept-unproven', subject: `${logId}` }, consent, rebuilt.nodes);
   const extras = withHandedOver(
-    { unknowns: rebuilt.unknowns, ...planExtraSteps(rebuilt, observation) },
+    { unknowns: rebuilt.unknowns, ...planExtraSteps(rebuilt, observation, sources) },
     observation.handover,
   );
   const isUnchanged = newEtcd === undefined && registers.every(({ action }) => action === 'keep');
@@ -102,6 +112,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
       : [
           ...consentNeeded(rebuilt, extras.unknowns, { observation, newEtcd, isChecked }),
           ...onlyCopies.map(({ key }) => discardRisk(key)),
+          ...listOf<Risk>(sources.producers && { kind: 'producers-stopped' }),
         ].filter(({ kind }) => !isUnchanged || kind !== 'accept-unproven');
   const inputs = [
     ...rebuilt.problems.flatMap(({ input }) => input ?? []),
@@ -142,6 +153,7 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     ...(repositoryAhead && { repositoryAhead }),
     ...(archivedUntil !== undefined && { restoreAdvised: { archivedUntil } }),
     ignoredRegisters,
+    ...sources,
     stated: planned(stated),
     ...(newEtcd !== undefined && { newEtcd }),
     needs,
@@ -154,12 +166,14 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
     ...(archivedUntil === undefined ? [] : [compareRecoveries({ missing, archivedUntil })]),
     ...findProblems(rebuilt, observation, { ...body, decision }),
     ...describeEnds(body),
+    ...listOf(sources.producers && PRODUCERS_WOULD_SKIP),
     ...onlyCopies.map(describeOnlyCopy),
     ...(newEtcd === undefined ? [] : problemsOfMaking(newEtcd, given)),
   ];
   const decided = { ...body, decision, problems };
   if (ends.length > 0) values.set(HANDOVER, handOver(extras, values, evidence, rebuilt.logs));
-  return { plan: { ...decided, assumptions: listAssumptions(decided, observation) }, values };
+  const assumptions = [...listAssumptions(decided, observation), ...ofSources];
+  return { plan: { ...decided, assumptions }, values };
 }
 
 function describeRepositoryAhead({ repositoryAhead }: Pick<RegistersPlan, 'repositoryAhead'>): string[] {
@@ -177,6 +191,7 @@ function describeRepositoryAhead({ repositoryAhead }: Pick<RegistersPlan, 'repos
 function planExtraSteps(
   { registers, inspection }: RebuiltSet,
   observation: RestateObservation,
+  { subscriptions, producers }: PlannedSources,
 ): Pick<RegistersPlan, 'guessedFeatures' | 'inspection' | 'releasesHeldLogs' | 'frozenElections'> {
   const { evidence, store } = observation;
   const nodes = registers.find(({ key }) => key === NODES)?.content;
@@ -184,7 +199,10 @@ function planExtraSteps(
     nodes?.kind === 'nodes' && nodes.base === undefined && evidence.stated.features === undefined;
   // Fillers can be stored only on nodes that have joined, and nodes can join only if the store serves.
   const isInspected =
-    inspection !== undefined && (inspection.partitions.length > 0 || store.state !== 'serves');
+    inspection !== undefined &&
+    (inspection.partitions.length > 0 ||
+      store.state !== 'serves' ||
+      (subscriptions ?? producers) !== undefined);
   const frozenElections = findLiftedFreezes(registers);
   return {
     ...(isGuessed && { guessedFeatures: nodes.nodes.features }),

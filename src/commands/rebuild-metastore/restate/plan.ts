@@ -1,11 +1,13 @@
 import type { Typed } from '../../../cli/app.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import { type ConsentFlag, encodeConsent, hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { adviseStarting, adviseStartingFirst } from '../../../core/findings/restate/silentNodes.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
 import { isIncomplete, needsConsent } from '../../../core/restate/application/recoveredServices.ts';
+import { RESUME_FLAG } from '../../../core/restate/application/subscriptions.ts';
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
@@ -15,6 +17,7 @@ import { completePlan, runProcedure } from '../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../shared/planTarget.ts';
 import { registersSteps } from './apply.ts';
 import { draftRegisters, type RegistersPlanInput } from './draft.ts';
+import { leavesPaused } from './eventSources.ts';
 import { adviseSaving, listDiscarded, nameRegisters } from './onlyCopies.ts';
 import { registersRequirements } from './requirements.ts';
 import type { RegistersPlan } from './schema.ts';
@@ -47,12 +50,13 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   apply: async (plan, { connection, evidence, registerStoreAdmin, ...context }) => {
     const admin = plan.newEtcd && (await registerStoreAdmin());
     const extra = { ...evidence, stated: plan.stated };
-    const input = { ...context, plan, admin, extra, reporter: connection.reporter };
+    const input = { ...context, connection, plan, admin, extra, reporter: connection.reporter };
     const { plan: done, ...applied } = await runProcedure(registersSteps(plan), input);
     const isWhole =
       applied.results.every((log) => log.writable) &&
       applied.missing.length === 0 &&
       !needsAttention(applied) &&
+      !leavesPaused(done, applied) &&
       !applied.services?.some(isIncomplete) &&
       (done.newEtcd === undefined || !leavesWork(done.newEtcd));
     return {
@@ -62,10 +66,11 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
         problems: done.problems,
         registers: done.registers,
         logs: done.logs,
+        ...omitUndefined({ subscriptions: done.subscriptions, producers: done.producers }),
         ...applied,
       },
       text: writtenText(done, applied),
-      next: adviseAfterApply(applied),
+      next: adviseAfterApply(done, applied),
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };
   },
@@ -81,13 +86,14 @@ function recapLosses({ logs, verdict, needs }: RegistersPlan): string[] {
   );
 }
 
-function adviseAfterApply({ results, services = [] }: Omit<RegistersOutcome, 'plan'>): Advice {
+function adviseAfterApply(plan: RegistersPlan, applied: Omit<RegistersOutcome, 'plan'>): Advice {
+  const { results, services = [] } = applied;
   if (results.some(({ writable }) => !writable))
     return '`vlog-dr assess` shows the cause and what to run. The registers that were written stay in place.';
   const unsaved = services.filter(needsConsent).map(({ key }) => key);
-  return unsaved.length > 0
-    ? adviseSaving(unsaved, services)
-    : '`vlog-dr verify`, and then `vlog-dr backup`, because a backup holds metadata that the log-servers do not have.';
+  if (unsaved.length > 0) return adviseSaving(unsaved, services);
+  if (leavesPaused(plan, applied)) return nextCommand('restore', RESUME_FLAG, '--apply');
+  return '`vlog-dr verify`, and then `vlog-dr backup`, because a backup holds metadata that the log-servers do not have.';
 }
 
 function adviseSavingFirst(plan: RegistersPlan): string | undefined {

@@ -4,12 +4,13 @@ import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { Interval } from '../../../core/ids.ts';
 import { liveNodes } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { nameInForce } from '../../../core/restate/rebuild/withheldDeployments.ts';
-import { EPOCH_PREFIX } from '../../../core/restate/values.ts';
+import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
 import type { RegisterStoreAdmin } from '../../../engines/metastore/admin.ts';
 import { observeEtcd } from '../../../engines/metastore/restateRemains.ts';
 import type { RegisterKeep } from '../../../engines/restate/cluster.ts';
 import type { RestateExtra } from '../../../engines/restate/observe/observe.ts';
+import type { Resuming } from '../../../engines/restate/restore/subscriptions.ts';
 import { withPlanId } from '../../../plans/plan.ts';
 import type { StepResult } from '../../../runs/step.ts';
 import type { Reporter } from '../../../system/ports.ts';
@@ -53,7 +54,7 @@ export async function replanAndSave(
       effect,
       context: { planId: plan.planId },
     });
-  const kept = effect === NOTHING_CHANGED ? now : withEarlierDoubts(now, plan);
+  const kept = effect === NOTHING_CHANGED ? now : withEarlierIgnored(withEarlierDoubts(now, plan), plan);
   return { plan: kept, keptAs: await keep.save(journal.runId, again.values) };
 }
 
@@ -70,12 +71,21 @@ export function withEarlierDoubts(now: RegistersPlan, earlier: RegistersPlan): R
   return { ...now, logs, verdict: 'unproven', problems };
 }
 
+/** Pausing the subscriptions may raise outdated deployments to exactly the version that the partitions have. */
+function withEarlierIgnored(now: RegistersPlan, earlier: RegistersPlan): RegistersPlan {
+  const find = ({ ignoredRegisters }: RegistersPlan) => ignoredRegisters?.find(({ key }) => key === SCHEMA);
+  const ignored = find(earlier);
+  if (earlier.subscriptions === undefined || ignored === undefined || find(now) !== undefined) return now;
+  return { ...now, ignoredRegisters: [ignored, ...(now.ignoredRegisters ?? [])] };
+}
+
 export function readConsent(plan: RegistersPlan): RegistersConsent {
   return {
     acceptLoss: listSubjects(plan.given, 'accept-loss'),
     acceptUnproven: listSubjects(plan.given, 'accept-unproven'),
     lost: listSubjects(plan.given, 'lost'),
     oldMetaStoreDestroyed: hasConsent(plan.given, 'old-metastore-destroyed'),
+    areProducersStopped: hasConsent(plan.given, 'producers-stopped'),
   };
 }
 
@@ -164,6 +174,7 @@ function stepsBeyond(reviewed: RegistersPlan, now: RegistersPlan): string[] {
       usesArchive(now) && !usesArchive(reviewed) && 'records would be copied from the record archive',
       now.calculatedEnds && !reviewed.calculatedEnds && 'the ends of segments would have to be checked',
       copiesFirst(now) && !copiesFirst(reviewed) && 'the last records of a log would have to be copied',
+      now.subscriptions && !reviewed.subscriptions && 'Kafka subscriptions would be paused',
       now.guessedFeatures && !reviewed.guessedFeatures && 'the features would be guessed',
     ),
     ...now.registers
@@ -194,6 +205,7 @@ function etcdChanges(reviewed: NewEtcd | undefined, now: NewEtcd | undefined): s
 export interface RegistersApplyInput extends RestateApplying<RegistersPlan> {
   readonly extra: RestateExtra;
   readonly keep: RegisterKeep;
+  readonly connection: Resuming;
   /** Controls the processes of the etcd members. Needed if the plan creates a new etcd. */
   readonly admin?: RegisterStoreAdmin | undefined;
   readonly reporter?: Reporter;

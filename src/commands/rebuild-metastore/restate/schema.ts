@@ -1,7 +1,9 @@
 import { z } from 'zod';
 import { type Frozen, verdictSchema } from '../../../core/codec/common.ts';
 import { messageCheckSchema } from '../../../core/restate/application/application.ts';
+import { producerSchema } from '../../../core/restate/application/producers.ts';
 import { ignoredRegisterSchema } from '../../../core/restate/application/recoveredServices.ts';
+import { subscriptionSchema } from '../../../core/restate/application/subscriptions.ts';
 import {
   frozenElectionsSchema,
   hasFillers,
@@ -105,6 +107,10 @@ export const registersPlanSchema = z.strictObject({
    * raised the deployments before the partitions ran, so the partitions' versions prove nothing in their runs.
    */
   ignoredRegisters: z.array(ignoredRegisterSchema).exactOptional(),
+  /** The Kafka subscriptions, which are paused because logs are shortened. */
+  subscriptions: z.array(subscriptionSchema).min(1).exactOptional(),
+  /** The clients of the ingestion API, which the operator must stop and rewind. */
+  producers: z.array(producerSchema).min(1).exactOptional(),
   unknowns: z.array(unknownSchema),
   /** The facts that the operator stated because no surviving evidence supplies them. */
   stated: z.strictObject({

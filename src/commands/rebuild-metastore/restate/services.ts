@@ -78,6 +78,7 @@ async function findServices(input: SavedInput, tails: readonly RestateLogResult[
     mayHaveRestarted:
       hasUnknown('SERVICES') || (plan.ignoredRegisters ?? []).some(({ key }) => key === SCHEMA),
     mayDiscard: listDiscarded(plan.given),
+    isRewound: plan.logs.some(({ loss }) => loss.lost.length > 0),
   });
   const values = new Map(
     planned.flatMap(({ result, value }) => (value ? [[result.key, value] as const] : [])),

@@ -5,6 +5,7 @@ import {
   featuresStepSchema,
 } from '../../../core/restate/application/application.ts';
 import type { RecoveredRegister } from '../../../core/restate/application/recoveredServices.ts';
+import type { PausedSubscription } from '../../../core/restate/application/subscriptions.ts';
 import { hasFillers, liveNodes, type RestateLogResult } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { EPOCH_PREFIX, SCHEMA } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
@@ -24,6 +25,7 @@ import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure } from '../../../plans/steps.ts';
 import { type Step, type StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { draftRegisters } from './draft.ts';
+import { subscriptionSteps } from './eventSources.ts';
 import {
   type RegistersApplyInput,
   readConsent,
@@ -48,6 +50,8 @@ export interface RegistersOutcome extends SavedRebuild, ApplicationResult {
   /** Nodes that did not join in time. */
   readonly missing: readonly string[];
   readonly services?: readonly RecoveredRegister[];
+  /** Present if subscriptions were paused, and could be compared with their topics. */
+  readonly pausedSubscriptions?: readonly PausedSubscription[];
 }
 
 /** After joining, nodes take five seconds to consider the others alive, and only then elect leaders. */
@@ -90,6 +94,11 @@ export function settleSteps(
       ({ key, isOnlyCopy, isWithheld }) => key === SCHEMA && (isOnlyCopy || isWithheld),
     );
   const application = applicationSteps(plan, now, () => failed().length === 0, awaitsDeployments);
+  const deployments = () => services.result()?.find(({ key }) => key === SCHEMA);
+  const subscriptions = subscriptionSteps(plan, now, {
+    hasPaused: () => deployments()?.pausedSubscriptions !== undefined,
+    isReady: () => failed().length === 0 && deployments()?.outcome !== 'unchecked' && !awaitsDeployments(),
+  });
   const steps: Steps<RegistersApplyInput> = [
     missing.from({
       name: 'await the nodes',
@@ -180,13 +189,14 @@ export function settleSteps(
     },
     ...services.steps,
     ...application.steps,
+    ...subscriptions.steps,
   ];
   const result = (input: RegistersApplyInput): RegistersOutcome => ({
     ...saved.value,
     results: tails.value,
     missing: missing.value,
     ...(saved.value.plan.guessedFeatures && { features: features.optional ?? 'unchecked' }),
-    ...omitUndefined({ services: services.result() }),
+    ...omitUndefined({ services: services.result(), pausedSubscriptions: subscriptions.result() }),
     ...application.result(input),
   });
   return { steps, result };

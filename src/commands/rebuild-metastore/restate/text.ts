@@ -24,6 +24,7 @@ import {
 } from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
+import { describePlannedSources, describeSourcesAfter } from './eventSources.ts';
 import { awaitsCheck, listDoubtedNodes } from './pendingEnds.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
@@ -34,6 +35,7 @@ export function registersText(plan: RegistersPlan, isVerbose: boolean): string {
     titleOf(plan, `${verdictText(plan)}, ${storeText(plan)}`),
     ...(isVerbose ? evidenceText(plan) : summarizeEvidence(plan)),
     ...(plan.ignoredRegisters ?? []).map(describeIgnored),
+    ...describePlannedSources(plan),
     ...plan.unknowns.flatMap(({ what, consequence, supply }) => [
       `NOT KNOWN: ${what}. ${consequence}`,
       `  Possible sources: ${supply}.`,
@@ -222,6 +224,7 @@ export function writtenText(plan: RegistersPlan, applied: Omit<RegistersOutcome,
     ),
     ...describeApplication(applied),
     ...notJoined(applied.missing),
+    ...describeSourcesAfter(plan, applied),
   ].join('\n');
 }
 

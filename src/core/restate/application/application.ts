@@ -14,7 +14,7 @@ export const applicationLossSchema = z.strictObject({
    * lost entirely.
    */
   invocations: z.array(namedInvocationSchema),
-  /** The producers that were active around the cut, and may have lost events in this partition. */
+  /** The producers and subscriptions that the surviving records name. Each may have lost events in this partition. */
   producers: z.array(producerSchema).exactOptional(),
   /** False if surviving records were left unread, so that they may name more invocations. */
   allRecordsRead: z.boolean(),

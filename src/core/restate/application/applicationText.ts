@@ -4,7 +4,6 @@ import type { NamedInvocation } from '../logs/records.ts';
 import type { RestateLogPlan } from '../rebuild/rebuildPlan.ts';
 import { printable } from '../text.ts';
 import type { ApplicationResult, ForgottenCall, MessageCheck } from './application.ts';
-import { describeProducers } from './producers.ts';
 
 /**
  * Describes a loss and a recovery in the terms of the application. The screen gets a summary; `--json` has
@@ -17,7 +16,7 @@ const STUCK_SHOWN = 10;
 
 export function describeLoss({ logId, loss: { application } }: RestateLogPlan): string[] {
   if (application === undefined) return [];
-  const { since, until, invocations, allRecordsRead, producers } = application;
+  const { since, until, invocations, allRecordsRead } = application;
   const services = groupByService(invocations);
   const unnamed = invocations.filter(({ service }) => service === undefined).length;
   return listOf(
@@ -35,8 +34,6 @@ export function describeLoss({ logId, loss: { application } }: RestateLogPlan): 
     services.length > SERVICES_SHOWN && `  and ${plural(services.length - SERVICES_SHOWN, 'more service')}`,
     unnamed > 0 && `  known only by id: ${unnamed}`,
     !allRecordsRead && 'Some surviving records were not read, and may name more.',
-    ...describeProducers(producers, since),
-    producers && 'A producer that has already reconnected can no longer deliver the lost events.',
   ).map((line) => `    ${line}`);
 }
 

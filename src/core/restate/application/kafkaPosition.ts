@@ -228,7 +228,7 @@ function describeExpired(answers: readonly Answer[]): string {
     ({ expiredFrom, question: { partition, first } }) =>
       `${expiredFrom} to ${first - 1n} of partition ${partition}`,
   );
-  return `These offsets have expired, and the cluster lacks any event that they held: ${spans.join(', ')}.`;
+  return `These offsets have expired, and the cluster may lack events that they held: ${spans.join(', ')}.`;
 }
 
 function list(answers: readonly Answer[]): string {

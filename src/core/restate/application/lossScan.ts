@@ -1,9 +1,10 @@
-import { ascending, largest, omitUndefined, smallest } from '../../compare.ts';
+import { largest, omitUndefined } from '../../compare.ts';
 import type { NamedInvocation, RecordContent } from '../logs/records.ts';
 import type { PartitionTable } from '../values.ts';
 import type { ApplicationLoss } from './application.ts';
 import { findOwner } from './invocationId.ts';
-import type { ProducedEvent, Producer } from './producers.ts';
+import type { KafkaEvent } from './offsetLedger.ts';
+import type { ProducedEvent } from './producers.ts';
 
 /** A log that a recovery shortens. */
 export interface Cut {
@@ -19,6 +20,7 @@ export interface ScannedRecord {
   readonly createdAt: number;
   readonly content: RecordContent;
   readonly event?: ProducedEvent | undefined;
+  readonly kafkaEvent?: KafkaEvent | undefined;
 }
 
 export interface MeasuredLoss {
@@ -52,8 +54,6 @@ interface Sender {
   readonly settled: Set<number>;
   isEstimate: boolean;
   readonly affected: Set<string>;
-  /** For each producer, an offset from before the cut. */
-  readonly offsets: Map<string, bigint>;
 }
 
 /**
@@ -69,7 +69,6 @@ export class LossScan {
   readonly #partitions: PartitionTable['partitions'];
   readonly #senders: ReadonlyMap<number, Sender>;
   readonly #invocations = new Map<string, NamedInvocation>();
-  readonly #producers = new Map<string, Producer>();
   #allRecordsRead = true;
 
   constructor(partitions: PartitionTable['partitions'], cuts: readonly Cut[]) {
@@ -84,7 +83,6 @@ export class LossScan {
           settled: new Set(),
           isEstimate: false,
           affected: new Set(),
-          offsets: new Map(),
         },
       ]),
     );
@@ -106,9 +104,14 @@ export class LossScan {
     if (sender !== undefined) sender.next = 0n;
   }
 
+  /** The time of the earliest cut, or `-Infinity` if no record precedes some cut. */
+  get earliestCut(): number {
+    return Math.min(...[...this.#senders.values()].map(({ since = -Infinity }) => since));
+  }
+
   /** The second pass needs no record that is older than this. */
   get horizon(): number {
-    return Math.min(...[...this.#senders.values()].map(({ since = -Infinity }) => since)) - CLOCK_SKEW_MS;
+    return this.earliestCut - CLOCK_SKEW_MS;
   }
 
   /** Second pass, over every log. */
@@ -120,7 +123,6 @@ export class LossScan {
       own.sent = largest(own.sent, (record.content.sentUpTo ?? -1n) + 1n);
     }
     this.#addMessage(logId, record, isGivenUp);
-    this.#addEvent(record);
     for (const invocation of record.content.invocations) {
       const owner = this.#senders.get(findOwner(this.#partitions, invocation.id)?.logId ?? -1);
       if (owner === undefined) continue;
@@ -148,28 +150,15 @@ export class LossScan {
   result(): ReadonlyMap<number, MeasuredLoss> {
     return new Map(
       [...this.#senders].map(([logId, sender]) => {
-        const { since, until, affected, offsets } = sender;
-        const producers = [...this.#producers.values()]
-          .map((producer) => ({ ...producer, ...omitUndefined({ offset: offsets.get(producer.id) }) }))
-          .sort((a, b) => ascending(a.id, b.id));
+        const { since, until, affected } = sender;
         const application = {
           ...omitUndefined({ since, until }),
           invocations: [...affected].sort().map((id) => this.#invocations.get(id) ?? { id }),
-          ...(producers.length > 0 && { producers }),
           allRecordsRead: this.#allRecordsRead,
         };
         return [logId, { application, fillers: countFillers(sender) }];
       }),
     );
-  }
-
-  /** The lowest offset since the horizon allows for the events that were in flight at the cut. */
-  #addEvent({ event, createdAt }: ScannedRecord): void {
-    if (event === undefined) return;
-    const { producer, offset } = event;
-    if (!this.#producers.has(producer)) this.#producers.set(producer, event.identify());
-    for (const { since = -Infinity, offsets } of this.#senders.values())
-      if (createdAt <= since) offsets.set(producer, smallest(offset, offsets.get(producer) ?? offset));
   }
 
   #addMessage(logId: number, { content: { message } }: ScannedRecord, isGivenUp: boolean): void {

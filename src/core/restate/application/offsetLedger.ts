@@ -1,7 +1,7 @@
 import { ascending, largest, smallest } from '../../compare.ts';
 import { listOf } from '../../text.ts';
-import { type Fingerprint, type Received, toRun } from './receivedEvents.ts';
-import { lowestOffsets, type Offsets } from './subscriptions.ts';
+import { type Fingerprint, formatReceived, type Received, toRun } from './receivedEvents.ts';
+import { lowestOffsets, type Offsets, type Subscription } from './subscriptions.ts';
 
 export interface KafkaEvent {
   readonly subscription: string;
@@ -68,6 +68,24 @@ export class OffsetLedger {
   addEarlier(event: KafkaEvent): void {
     const stream = this.#open(event);
     if ([...stream.recent].every((offset) => offset > event.offset)) stream.settled ??= event.offset;
+  }
+
+  /** Where nothing shows which earlier events the cluster has, the search for the first gap begins at offset 0. */
+  assumeNoneEarlier(subscription: string): void {
+    for (const [, stream] of this.#list(subscription)) stream.settled ??= -1n;
+  }
+
+  /**
+   * Adds the position at the cut. A subscription that was still paused then keeps the time, the offsets and the
+   * events that it has. `hasRecords` says that a partition without an event near the cut was idle.
+   */
+  describePause(subscription: Subscription, hasRecords: boolean): Subscription {
+    return {
+      ...(Number.isFinite(this.#at) && { pausedAt: this.#at }),
+      ...(hasRecords && { received: formatReceived(this.findReceived(subscription.id)) }),
+      ...subscription,
+      offsets: lowestOffsets([...subscription.offsets, ...this.findOffsets(subscription.id)]),
+    };
   }
 
   findOffsets(subscription: string): Offsets {

@@ -54,10 +54,13 @@ export function listProducersToRewind({ producers, isComplete }: FoundProducers)
   return isComplete ? producers : [UNKNOWN_PRODUCER, ...producers];
 }
 
-export function listProducerAssumptions({ hasIngestionApi }: FoundProducers): string[] {
+export function listProducerAssumptions(
+  { hasIngestionApi }: FoundProducers,
+  searched: 'backed-up' | 'surviving' = 'backed-up',
+): string[] {
   return listOf(
     hasIngestionApi === true &&
-      'No client of the ingestion API sent its first event after the last backed-up record. ' +
+      `No client of the ingestion API sent its first event after the last ${searched} record. ` +
         'Such a client cannot be found, so stop it, and rewind it to its beginning.',
   );
 }

@@ -78,6 +78,8 @@ export const recoveredRegisterSchema = z.object({
   /** The deployments, subscriptions and Kafka clusters of the partitions' version that a merge left out. */
   leftOut: z.array(z.string()).exactOptional(),
   withoutJsonSchemas: z.array(z.string()).exactOptional(),
+  /** The ids of the Kafka subscriptions that were written as paused. */
+  pausedSubscriptions: z.array(z.string()).exactOptional(),
 });
 export type RecoveredRegister = Frozen<z.infer<typeof recoveredRegisterSchema>>;
 

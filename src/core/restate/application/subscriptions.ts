@@ -73,6 +73,11 @@ export const pausedSubscriptionSchema = subscriptionSchema.omit({ received: true
 });
 export type PausedSubscription = Frozen<z.infer<typeof pausedSubscriptionSchema>>;
 
+/** Without a position, a subscription resumes from the lowest offset that the partitions report. */
+export function withoutPosition({ received: _received, pausedAt: _at, ...kept }: Subscription): Subscription {
+  return { ...kept, offsets: [] };
+}
+
 /** Keeps the lowest offset of each partition. */
 export function lowestOffsets(offsets: Offsets): Offsets {
   return [...grouped(offsets, ({ partition }) => partition).values()]

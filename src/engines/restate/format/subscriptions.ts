@@ -67,6 +67,12 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
   });
 }
 
+/** Whether the subscription is paused, and only the partitions know from where it must continue. */
+export function lacksPosition({ isPaused, subscription }: StoredSubscription): boolean {
+  const { offsets, pausedAt, received } = subscription;
+  return isPaused && offsets.length === 0 && pausedAt === undefined && received === undefined;
+}
+
 function toTexts(fields: Value | undefined): Record<string, string> {
   return Object.fromEntries(Object.entries(recordIn(fields)).map(([name, value]) => [name, String(value)]));
 }

@@ -1,6 +1,7 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest, smallest } from '../../../core/compare.ts';
 import { ignorePortError, isPortError } from '../../../core/errors.ts';
+import { CutEvents } from '../../../core/restate/application/cutEvents.ts';
 import {
   type Cut,
   LossScan,
@@ -21,6 +22,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { RecordAccess, RestateCluster } from '../cluster.ts';
 import { decodeRecord } from '../format/envelope.ts';
 import { decodeProducedEvent } from '../format/producers.ts';
+import { decodeKafkaEvent } from '../format/subscriptions.ts';
 import { MergingReader } from './mergingReader.ts';
 
 /**
@@ -39,9 +41,18 @@ export interface ScanInput extends Omit<TailSearch, 'archive' | 'ends'> {
   readonly ends: ReadonlyMap<number, bigint>;
   /** The records before those ends that come from the archive. */
   readonly archived?: FoundTails;
+  /** Whether the older records are read too, to find subscriptions' offsets and idle producers. */
+  readonly looksForEvents?: boolean;
+}
+
+interface LossRequest extends Pick<ScanInput, 'looksForEvents'> {
+  readonly archive: RecordArchive | undefined;
+  readonly isInspection: boolean;
 }
 
 export interface LossReport {
+  /** Absent if no record was read. */
+  readonly events?: CutEvents;
   readonly losses: ReadonlyMap<number, MeasuredLoss>;
   /** Why some log-servers could not be read. */
   readonly failures: readonly string[];
@@ -55,7 +66,7 @@ export interface LossReport {
 export async function observeLoss(
   cluster: RestateCluster,
   evidence: SetEvidence,
-  { archive, isInspection }: { readonly archive: RecordArchive | undefined; readonly isInspection: boolean },
+  { archive, isInspection, ...request }: LossRequest,
 ): Promise<LossReport | undefined> {
   const partitions = newestTable(evidence.sets)?.set.table?.partitions;
   if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
@@ -76,7 +87,7 @@ export async function observeLoss(
   // An inspection writes no fillers, so it needs only the ends of the logs.
   if (isInspection) return { losses: new Map(), failures: [], archived };
   const filled = findEnds({ ...evidence, archived: archived.tails });
-  return { ...(await measureLoss({ ...found, ends: filled, partitions, archived })), archived };
+  return { ...(await measureLoss({ ...found, ...request, ends: filled, partitions, archived })), archived };
 }
 
 /** Reads the records that survive around the cuts. Changes nothing. */
@@ -99,16 +110,28 @@ export async function measureLoss(input: ScanInput): Promise<LossReport> {
     if (isComplete) scan.markNothingSent(log.logId);
   });
   const { horizon } = scan;
+  const events = new CutEvents(ends, scan.earliestCut);
   await TaskPool.each(logs, LOGS_AT_A_TIME, async (log) => {
+    let isRecent = true;
     for await (const item of reader.read(log, largest(knownTail(log), ends.get(log.logId) ?? 0n))) {
-      if (!('content' in item)) {
-        scan.addGap(log.logId, item.gapFrom);
-        if (item.isUnread) scan.markUnread();
-      } else if (item.createdAt < horizon) return;
-      else scan.add(log.logId, item);
+      if ('content' in item) {
+        events.add(log.logId, item);
+        isRecent &&= item.createdAt >= horizon;
+        if (isRecent) scan.add(log.logId, item);
+        else if (!input.looksForEvents) return;
+        continue;
+      }
+      events.addGap(log.logId, item.gapFrom, item.isUnread);
+      if (isRecent) scan.addGap(log.logId, item.gapFrom);
+      if (isRecent && item.isUnread) scan.markUnread();
     }
   });
-  return { losses: scan.result(), failures: [...reader.failures.values()] };
+  const { producers } = events.findProducers();
+  const losses = [...scan.result()].map(([logId, loss]): [number, MeasuredLoss] => [
+    logId,
+    producers.length === 0 ? loss : { ...loss, application: { ...loss.application, producers } },
+  ]);
+  return { losses: new Map(losses), events, failures: [...reader.failures.values()] };
 }
 
 /** One past the highest LSN that the chain or any surviving log-server knows. */
@@ -151,7 +174,7 @@ class BackwardReader {
       const content = decodeRecord(body);
       yield content === undefined
         ? { gapFrom: lsn, isUnread: true }
-        : { lsn, createdAt, content, event: decodeProducedEvent(body) };
+        : { lsn, createdAt, content, event: decodeProducedEvent(body), kafkaEvent: decodeKafkaEvent(body) };
       expected = lsn - 1n;
       budget -= 1;
       if (budget === 0 && expected > 0n) return yield { gapFrom: 1n, isUnread: true };

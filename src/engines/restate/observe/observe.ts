@@ -27,6 +27,7 @@ import type { NodeControl, NodeLocation, RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodePartitionTable, decodeSet } from '../format/decode.ts';
 import { type Handover, readHandover } from '../format/placeholders.ts';
+import { type EventSources, listEventSources, mayReceiveEvents, withEvents } from './eventSources.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
 import { observeEnds } from './observeEnds.ts';
@@ -73,6 +74,8 @@ export interface RestateObservation {
   };
   /** Present if a rebuild has written placeholders, and has not finished. */
   readonly handover?: Handover | undefined;
+  /** Present if logs are shortened, and their records were read. */
+  readonly eventSources?: EventSources | undefined;
   /** False if a log-server has failed to return the records around an end that no register states. */
   readonly isEveryEndRead: boolean;
   /** Full sentences about evidence that was found but is not used. */
@@ -141,7 +144,12 @@ export async function observeRestate(
   const isAsked = store.state === 'serves' && extra.stated.lost === undefined;
   const archive =
     deps.backups && identity && new RecordArchive(deps.backups.repository, identity.fingerprint);
-  const loss = await observeLoss(cluster, found, { archive, isInspection: extra.isInspection === true });
+  const sources = extra.stated.lost && listEventSources(found);
+  const loss = await observeLoss(cluster, found, {
+    archive,
+    isInspection: extra.isInspection === true,
+    looksForEvents: sources !== undefined && mayReceiveEvents(sources),
+  });
   const { tails: archived = new Map(), problems: unarchived = [] } = loss?.archived ?? {};
   const evidence = {
     ...found,
@@ -156,6 +164,7 @@ export async function observeRestate(
     locations,
     controlledBy,
     handover,
+    eventSources: sources && loss?.events && withEvents(sources, loss.events),
     isEveryEndRead: endFailures.length === 0,
     damaged: [
       ...unreadable,

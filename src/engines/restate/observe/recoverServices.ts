@@ -27,9 +27,11 @@ import {
   mergeSchemas,
 } from '../format/mergeServices.ts';
 import { decodeSchema, emptySchema, SERVICE_CODECS } from '../format/schemaRegister.ts';
+import { withPaused } from '../format/subscriptions.ts';
 import { RETRYING } from '../registers/patch.ts';
 import { type AppliedCopy, AppliedSearch, type SearchScope } from './appliedServices.ts';
 import { completeJsonSchemas } from './backedUpSchemas.ts';
+import { listToPause } from './eventSources.ts';
 import { mayHaveCaughtUp } from './ignoredServices.ts';
 import { listPinnedToLostDeployments } from './invocations.ts';
 
@@ -46,6 +48,8 @@ export interface ServicesRequest {
   readonly mayHaveRestarted: boolean;
   /** The registers whose copy in the partitions the operator gives up if no source has it. */
   readonly mayDiscard: readonly ServiceKey[];
+  /** The recovery gives up records, so no recovered Kafka subscription may start. */
+  readonly isRewound?: boolean;
   /** Takes the place of the store's withheld deployments, for a plan that has not written its own yet. */
   readonly withheld?: RegisterValue | undefined;
 }
@@ -137,12 +141,19 @@ async function planRegister(
     guessedVersion(Math.floor(clock.now() / 1_000)),
   );
   const change = (contents: Fields, result: Omit<RecoveredRegister, 'key'>): ServiceChange => {
-    const value = { version, bytes: encode({ ...contents, version: BigInt(version) }) };
+    const encoded = encode({ ...contents, version: BigInt(version) });
+    const paused = key === SCHEMA ? listToPause(encoded, input.set, input.isRewound === true) : [];
+    const value = { version, bytes: paused.length === 0 ? encoded : withPaused(encoded, paused) };
     const withoutJsonSchemas = key === SCHEMA ? listWithoutJsonSchemas(value) : [];
     return {
       before,
       value,
-      result: { key, ...result, ...(withoutJsonSchemas.length > 0 && { withoutJsonSchemas }) },
+      result: {
+        key,
+        ...result,
+        ...(withoutJsonSchemas.length > 0 && { withoutJsonSchemas }),
+        ...(paused.length > 0 && { pausedSubscriptions: paused.map(({ id }) => id) }),
+      },
     };
   };
 

@@ -2,8 +2,7 @@ import type { Span } from '../../../core/archive.ts';
 import { largest, smallest } from '../../../core/compare.ts';
 import type { RegisterSet } from '../../../core/registerSet.ts';
 import { OffsetLedger } from '../../../core/restate/application/offsetLedger.ts';
-import { formatReceived } from '../../../core/restate/application/receivedEvents.ts';
-import { lowestOffsets, type Subscription } from '../../../core/restate/application/subscriptions.ts';
+import type { Subscription } from '../../../core/restate/application/subscriptions.ts';
 import { type ArchivedRecord, findExtent } from '../../../core/restate/restore/history.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { ArchiveDamage } from '../../../repository/restate/records/historyReader.ts';
@@ -56,13 +55,7 @@ export async function planSubscriptions(
   });
   const subscriptions = stored.map(({ subscription }) => subscription);
   if ('base' in records) await addSnapshots(ledger, subscriptions, records, cut);
-  // A subscription that was still paused at the cut keeps the time, the offsets and the events that it has.
-  return subscriptions.map((subscription) => ({
-    pausedAt: cut.at,
-    ...(hasRecords && { received: formatReceived(ledger.findReceived(subscription.id)) }),
-    ...subscription,
-    offsets: lowestOffsets([...subscription.offsets, ...ledger.findOffsets(subscription.id)]),
-  }));
+  return subscriptions.map((subscription) => ledger.describePause(subscription, hasRecords));
 }
 
 /** If the records begin shortly before the cut, only the snapshots show whether their first event has overtaken another. */

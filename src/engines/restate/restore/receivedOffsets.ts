@@ -1,4 +1,4 @@
-import { largest, smallest } from '../../../core/compare.ts';
+import { largest, least } from '../../../core/compare.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
 import type { ClusterPosition } from '../../../core/restate/application/kafkaPosition.ts';
 import { type Fingerprint, parseReceived } from '../../../core/restate/application/receivedEvents.ts';
@@ -12,8 +12,6 @@ import { computeProducerId, decodeJournalEvent, type StoredSubscription } from '
 /** The search for a topic's partitions ends after this many in a row from which no event was received. */
 const BLANKS = 16;
 const CALLS_AT_A_TIME = 16;
-/** Without the records, an event is assumed to have been overtaken by no more than this many others. */
-const MOST_IN_FLIGHT = 100_000n;
 
 /** `existing` are the partitions that Kafka has. Throws `PortError` if a leader does not answer. */
 export async function readPositions(
@@ -39,16 +37,16 @@ export async function readPositions(
       callsService && existing.includes(partition) ? await listNext(`${group}-${topic}-${partition}`) : [];
     if (all.length === 0 && planned === undefined && skippedBelow === undefined) continue;
     const next = all.length === 0 ? undefined : all.reduce((a, b) => largest(a, b));
+    // Each log receives its events in order, so none lacks an event below the lowest of their offsets.
+    const lowest = all.reduce(least, undefined);
+    const hasAll = all.length === leaders.length;
+    // The records give 0 if they do not show where the first gap is.
+    const lacking = planned === 0n && hasAll ? lowest : planned;
     // A partition that had no event near the cut continues after the last one that was received.
-    const wanted = next === undefined ? planned : smallest(planned ?? next, next);
+    const wanted = least(lacking, next);
     const isUnread = next !== undefined && planned === undefined && subscription.received === undefined;
-    const safe = isUnread
-      ? largest(
-          next - MOST_IN_FLIGHT,
-          all.reduce((a, b) => smallest(a, b)),
-        )
-      : undefined;
-    const isUnbounded = isUnread && all.length < leaders.length;
+    const safe = isUnread ? lowest : undefined;
+    const isUnbounded = isUnread && !hasAll;
     const { last = [], run } = remembered.get(partition) ?? {};
     positions.set(partition, { last, run, wanted, next, safe, isUnbounded, skippedBelow });
   }

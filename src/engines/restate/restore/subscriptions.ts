@@ -25,6 +25,7 @@ import type { RestateContext } from '../context.ts';
 import { withSchemaVersion } from '../format/schemaRegister.ts';
 import {
   FROM_EARLIEST,
+  lacksPosition,
   listSubscriptions,
   type StoredSubscription,
   withoutPause,
@@ -48,6 +49,22 @@ export function pauseSubscriptions(
   const register = registers.get(SCHEMA);
   if (register === undefined || subscriptions.length === 0) return registers;
   return new Map([...registers, [SCHEMA, { ...register, bytes: withPaused(register.bytes, subscriptions) }]]);
+}
+
+/** Stores the positions of those subscriptions that are paused without one. Idempotent. */
+export async function recordPositions(
+  context: RestateContext,
+  subscriptions: readonly Subscription[],
+): Promise<void> {
+  const listBare = (register: Uint8Array): Subscription[] =>
+    (listSubscriptions(register) ?? []).flatMap((stored) =>
+      lacksPosition(stored) ? (subscriptions.find(({ id }) => id === stored.subscription.id) ?? []) : [],
+    );
+  const register = await retry(context.clock, RETRYING, () => context.cluster.registers.get(SCHEMA));
+  if (register === undefined || listBare(register.bytes).length === 0) return;
+  await patchRegister(context, SCHEMA, (bytes, version) =>
+    withSchemaVersion(withPaused(bytes, listBare(bytes)), version),
+  );
 }
 
 /** Lists the paused subscriptions, and compares them with their topics. Changes neither the cluster nor Kafka. */

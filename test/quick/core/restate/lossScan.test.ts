@@ -104,15 +104,3 @@ test('the loss report lists the invocations of the partition that records mentio
     allRecordsRead: true,
   });
 });
-
-test('a producer gets an offset only from an event that precedes the cut', () => {
-  const survey = begin();
-  for (const [producer, offset, at] of [
-    ['new', 9n, 120],
-    ['old', 8n, 110],
-    ['old', 5n, 90],
-    ['old', 4n, 80],
-  ] as const)
-    survey.add(1, { ...record(at, {}), event: { producer, offset, identify: () => ({ id: producer }) } });
-  expect(survey.result().get(0)?.application.producers).toEqual([{ id: 'new' }, { id: 'old', offset: 4n }]);
-});
