@@ -17,7 +17,7 @@ import { completePlan, runProcedure } from '../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../shared/planTarget.ts';
 import { registersSteps } from './apply.ts';
 import { draftRegisters, type RegistersPlanInput } from './draft.ts';
-import { leavesPaused } from './eventSources.ts';
+import { leavesPaused } from './eventSourcesText.ts';
 import { adviseSaving, listDiscarded, nameRegisters } from './onlyCopies.ts';
 import { registersRequirements } from './requirements.ts';
 import type { RegistersPlan } from './schema.ts';

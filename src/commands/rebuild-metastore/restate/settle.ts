@@ -25,7 +25,6 @@ import type { Draft } from '../../../plans/plan.ts';
 import { ifNeeded, type Procedure } from '../../../plans/steps.ts';
 import { type Step, type StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { draftRegisters } from './draft.ts';
-import { subscriptionSteps } from './eventSources.ts';
 import {
   type RegistersApplyInput,
   readConsent,
@@ -41,6 +40,7 @@ import {
   tailsStepSchema,
 } from './schema.ts';
 import { servicesSteps } from './services.ts';
+import { subscriptionSteps } from './subscriptionSteps.ts';
 
 const CORRECTING = 'Correct the leader epochs, and any value that had to be guessed.';
 

@@ -24,7 +24,7 @@ import {
 } from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
 import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
-import { describePlannedSources, describeSourcesAfter } from './eventSources.ts';
+import { describePlannedSources, describeSourcesAfter } from './eventSourcesText.ts';
 import { awaitsCheck, listDoubtedNodes } from './pendingEnds.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';

@@ -17,6 +17,7 @@ import { RULES, SCHEMA, WITHHELD_SCHEMA } from '../../../core/restate/values.ts'
 import { pollUntil, retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeSet } from '../format/decode.ts';
+import { listToPause } from '../format/eventSources.ts';
 import type { Fields } from '../format/flexbuffers.ts';
 import { listWithoutJsonSchemas } from '../format/jsonSchemas.ts';
 import {
@@ -31,7 +32,6 @@ import { withPaused } from '../format/subscriptions.ts';
 import { RETRYING } from '../registers/patch.ts';
 import { type AppliedCopy, AppliedSearch, type SearchScope } from './appliedServices.ts';
 import { completeJsonSchemas } from './backedUpSchemas.ts';
-import { listToPause } from './eventSources.ts';
 import { mayHaveCaughtUp } from './ignoredServices.ts';
 import { listPinnedToLostDeployments } from './invocations.ts';
 

@@ -138,7 +138,13 @@ test('nothing is lost when the nodes come back while an interrupted recovery hol
   await sandbox.applied();
   const truth = await sandbox.chains();
   await cli.must(0, 'sandbox', 'kill', ...LOST);
-  const flags = ['--without-silent', '--accept-loss', 'all', ...LOST.flatMap((name) => ['--lost', name])];
+  const flags = [
+    '--without-silent',
+    '--accept-loss',
+    'all',
+    '--producers-stopped',
+    ...LOST.flatMap((name) => ['--lost', name]),
+  ];
   const killed = await cli.run(['rebuild-metastore', ...flags, '--apply', '--yes'], {
     killAtRecord: LOGS_HELD,
   });

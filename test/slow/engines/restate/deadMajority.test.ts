@@ -76,7 +76,8 @@ test('one plan recovers all logs and partitions after two of three nodes are los
   const asked = await sandbox.cli.json<Plan>(3, ...without);
   expect(asked.decision).toBe('refuse');
   const wanted = [...LOGS.map((log) => `--accept-loss ${log}`), ...dead.map((name) => `--lost ${name}`)];
-  expect([...asked.needs].sort()).toEqual(wanted.sort());
+  // The records that the survivor has missed could be the only ones of some producer.
+  expect([...asked.needs].sort()).toEqual([...wanted, '--producers-stopped'].sort());
 
   const given = asked.needs.flatMap((flag) => flag.split(' '));
   const done = await sandbox.cli.json<Plan>(3, ...without, ...given, '--apply', '--yes');

@@ -14,6 +14,7 @@ import { listWithoutJsonSchemas } from '../../../../../src/engines/restate/forma
 import { mergeRuleBooks } from '../../../../../src/engines/restate/format/mergeServices.ts';
 import { emptySchema } from '../../../../../src/engines/restate/format/schemaRegister.ts';
 import { listDeployments } from '../../../../../src/engines/restate/format/services.ts';
+import { listSubscriptions } from '../../../../../src/engines/restate/format/subscriptions.ts';
 import { completeJsonSchemas } from '../../../../../src/engines/restate/observe/backedUpSchemas.ts';
 import { findIgnoredRegisters } from '../../../../../src/engines/restate/observe/ignoredServices.ts';
 import { runSteps } from '../../../../../src/plans/steps.ts';
@@ -75,7 +76,7 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
   const findIgnored = (registers = store) =>
     findIgnoredRegisters(cluster, { store: { state: 'serves', registers }, evidence: { replicas } });
   /** Runs the steps. `aroundWrite` receives the second one. */
-  const recover = async (aroundWrite = (write) => write(), given: string[] = []) => {
+  const recover = async (aroundWrite = (write) => write(), given: string[] = [], lost = []) => {
     const files: RegisterSet[] = [];
     const { steps, result } = servicesSteps(
       (input) => input,
@@ -87,6 +88,7 @@ function setUp(stored: object | undefined, logged = [schema(4, { a: 10 }), schem
       plan: {
         registers: [...store.keys()].map((key) => ({ key })),
         nodes: [],
+        logs: [{ loss: { lost } }],
         unknowns: [],
         given,
         ignoredRegisters: await findIgnored(),
@@ -122,6 +124,22 @@ describe('a rebuild', () => {
   test('does not send new calls to an earlier release because an invocation is pinned to it', async () => {
     const { recover } = setUp(schema(1, { d: 90 }, 'mail'), [schema(5, { a: 10, b: 20, c: 30 })]);
     expect(await recover()).toMatchObject({ outcome: 'merged', revisions: 'b2 c3 d1', leftOut: ['a'] });
+  });
+
+  test.each([
+    ['that the store has paused', 'paused-by-vlog-dr.events', [], true],
+    ['that the store lacks, after a loss', undefined, [{ from: 5n }], true],
+    ['that the store lacks, without a loss', undefined, [], false],
+    ['that the operator has already resumed', 'events', [{ from: 5n }], false],
+  ])('decides whether to pause a recovered subscription %s', async (_, inStore, lost, isPaused) => {
+    const withSubscription = (contents, cluster) => ({
+      ...contents,
+      subscriptions: cluster ? [['s', { id: 's', source: { Kafka: { cluster, topic: 'orders' } } }]] : [],
+    });
+    const logged = withSubscription(schema(5, { a: 10, b: 20 }), 'events');
+    const { recover, store } = setUp(withSubscription(schema(4, { a: 10 }), inStore), [logged]);
+    expect(await recover(undefined, [], lost)).toMatchObject({ outcome: 'recovered' });
+    expect(listSubscriptions(store.get(SCHEMA).bytes)).toMatchObject([{ isPaused }]);
   });
 
   test('leaves the deployments alone if the partitions use them', async () => {

@@ -10,7 +10,7 @@ import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { findWithheld } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { type FoundSet, newestCopy } from '../../../core/restate/sets.ts';
 import { NODES, SCHEMA } from '../../../core/restate/values.ts';
-import { listSubscriptions } from '../format/subscriptions.ts';
+import { listSubscriptions } from './subscriptions.ts';
 
 /** The senders of numbered events, which must go back in time together with the cluster. */
 export interface EventSources {
