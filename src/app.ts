@@ -5,7 +5,7 @@ import type { Typed } from './cli/app.ts';
 import { credentialsIn, loadAnyConfig, loadConfig } from './cli/configFile.ts';
 import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/output.ts';
 import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.ts';
-import { isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/terminal.ts';
+import { escapeControls, isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/terminal.ts';
 import { sayingPasteable } from './cli/typed.ts';
 import { filesAt, isThere, openDataDir, readGiven, readInventory } from './cli/userFiles.ts';
 import type { App } from './commands/shared/app.ts';
@@ -59,7 +59,7 @@ export async function createApp(
     return one;
   };
   const context = await createContext(values, typed, io);
-  const log = (line: string) => void io.stderr.write(`${line}\n`);
+  const log = (line: string) => void io.stderr.write(`${escapeControls(line, { hasColour: false })}\n`);
   const admins = new WeakMap<AnyConfig, MetaStoreAdmin>();
   let config: Promise<AnyConfig> | undefined;
   const loadAny = () => {

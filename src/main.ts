@@ -50,19 +50,24 @@ async function runCommand(app: App, invocation: Invocation<App>): Promise<ExitCo
 }
 
 async function reportFailure(error: unknown, argv: readonly string[], io: ProcessIo): Promise<ExitCode> {
-  const [{ failureDocument, failureText, toDrError, withCaseHint, withHelpHint }, { openTerminal }] =
-    await Promise.all([import('./cli/terminal/failure.ts'), import('./cli/terminal/terminal.ts')]);
+  const [
+    { failureDocument, failureText, toDrError, withCaseHint, withHelpHint },
+    { escapeControls, openTerminal },
+  ] = await Promise.all([import('./cli/terminal/failure.ts'), import('./cli/terminal/terminal.ts')]);
   const failure = withHelpHint(commandIn(argv), withCaseHint(toDrError(error)));
   // Check argv directly, because the failure may be that the command line could not be parsed.
   if (argv.includes('--json')) {
     const { document } = await import('./cli/terminal/output.ts');
     // Consumers of `--follow` and `--watch` read one document per line.
     const follows = argv.includes('--follow') || argv.includes('--watch');
-    io.stdout.write(document(failureDocument(failure), follows ? undefined : 2));
+    io.stdout.write(
+      escapeControls(document(failureDocument(failure), follows ? undefined : 2), { hasColour: false }),
+    );
   } else if (failure.code !== 'E_INTERRUPTED' || !argv.includes('--watch')) {
     // An interrupt is the only way to end `--watch`, so that case is not reported as a failure.
     const options = { isVerbose: argv.includes('--verbose'), typed: typedIn(argv) };
-    io.stderr.write(failureText(failure, openTerminal(io.stderr, io.env), options));
+    const terminal = openTerminal(io.stderr, io.env);
+    terminal.write(failureText(failure, terminal, options));
   }
   return ERROR_CATALOGUE[failure.code].exit;
 }

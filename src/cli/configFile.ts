@@ -6,6 +6,7 @@ import type { ConfigPaths } from '../config/normalize.ts';
 import { nativeOnly, parseConfig } from '../config/parse.ts';
 import { hasScheme, PATH_FORM } from '../config/paths.ts';
 import { describeValue, YAML_LIMIT } from '../config/problems.ts';
+import { shellText } from '../core/commandLine.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import { isThere, readAtMost } from './userFiles.ts';
@@ -104,7 +105,7 @@ async function readConfig(file: string): Promise<string> {
   const text = await readAtMost(file, YAML_LIMIT.bytes).catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'ENOENT' || cause.code === 'ENOTDIR') throw refuse('does not exist', cause);
     if (cause.code === 'EISDIR') throw refuse('is a directory', cause);
-    const hint = `Give this user permission to read it. \`ls -l ${file}\` shows its current permissions.`;
+    const hint = `Give this user permission to read it. \`ls -l ${shellText([file])}\` shows its current permissions.`;
     throw refuse(`exists but cannot be read (${cause.code})`, cause, hint);
   });
   if (text === undefined) throw refuse(`is longer than ${YAML_LIMIT.text}`);

@@ -1,4 +1,5 @@
 import { Command, CommanderError, Option, type OutputConfiguration } from 'commander';
+import { shellText } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError, usageError } from '../core/errors.ts';
 import type { CommandSpec, CommandTable } from './app.ts';
@@ -133,7 +134,7 @@ function suggestCommand<A>({ suggestions }: CommandTable<A>, words: readonly str
   const problem = `There is no command "${typed}".`;
   return new DrError('E_USAGE', {
     message: `${problem} Nothing was done.`,
-    hint: `Did you mean \`vlog-dr ${suggestions.get(typed)}\`?`,
+    hint: `Did you mean \`vlog-dr ${shellText(suggestions.get(typed)?.split(' ') ?? [])}\`?`,
     context: { problem },
   });
 }

@@ -86,7 +86,7 @@ function listMissingFlags(words: readonly string[], { cluster, playbooks, sandbo
  * The markup of a command inside a message: backticks, or a `$` prompt on a line of its own. Messages are
  * plain strings because saved plans, journals and users' playbooks hold them in that form, and a plan that is
  * applied with another `--config` must print commands for that one. The sentence around a command is never
- * parsed.
+ * parsed, and `shellText` leaves no backtick or line break in a value.
  */
 const MARKED_COMMAND = /(?<=`)vlog-dr [^`\n]+(?=`)|(?<=^\s*\$ )vlog-dr .+$/gm;
 

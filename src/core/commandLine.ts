@@ -1,17 +1,42 @@
 import type { CommandPath } from './commandPaths.ts';
 import { type ConsentFlag, decodeConsent, encodeConsent, type Risk, toArguments } from './consent.ts';
+import { UNPRINTABLE } from './printable.ts';
 
-/** Joins words into a command line, quoted so that a shell parses them back unchanged. */
-export function shellText(words: readonly string[]): string {
+/** Joins words for a script, quoted so that any POSIX shell parses them back unchanged. */
+export function scriptText(words: readonly string[]): string {
   return words
     .map((word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`))
     .join(' ');
 }
 
+/** A backtick would end a command inside a sentence, and the other characters are not printed as they are. */
+const UNPASTEABLE = new RegExp(`\`|${UNPRINTABLE.source}`, 'u');
+const IN_OCTAL = new RegExp(`${UNPASTEABLE.source}|['\\\\]`, 'gu');
+
+/**
+ * Joins words into one printable line that the operator can paste. A word with odd characters has the form `$'\140'`.
+ * The few shells that do not know that form read it as other text, and run nothing of it.
+ */
+export function shellText(words: readonly string[]): string {
+  const toOctal = (character: string): string =>
+    [...Buffer.from(character)].map((byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
+  return words
+    .map((word) => (UNPASTEABLE.test(word) ? `$'${word.replace(IN_OCTAL, toOctal)}'` : scriptText([word])))
+    .join(' ');
+}
+
 /** The inverse of `shellText`. */
 export function shellWords(line: string): string[] {
+  const fromOctal = (escapes: string): string =>
+    Buffer.from(
+      escapes.split('\\').flatMap((digits) => (digits ? Number.parseInt(digits, 8) : [])),
+    ).toString();
   const words = line.match(/(?:'[^']*'|\\.|[^\s'\\])+/g) ?? [];
-  return words.map((word) => word.replace(/'([^']*)'|\\(.)/g, (_, quoted, escaped) => quoted ?? escaped));
+  return words.map((word) =>
+    word.startsWith("$'")
+      ? word.slice(2, -1).replace(/(?:\\[0-7]{3})+/g, fromOctal)
+      : word.replace(/'([^']*)'|\\(.)/g, (_, quoted, escaped) => quoted ?? escaped),
+  );
 }
 
 /**
@@ -78,6 +103,11 @@ export function consentFlags(needs: readonly ConsentFlag[], planKind?: string): 
 /** Guesses about a whole Restate cluster are a separate risk, which `all` does not cover. */
 function isOfLog(risk: Risk): risk is Risk & { readonly subject: string } {
   return (risk.kind === 'accept-loss' || risk.kind === 'accept-unproven') && risk.subject !== 'cluster';
+}
+
+/** Formats consents so that they can be pasted. A subject may be a path, or a name that another system has chosen. */
+export function flagsText(flags: readonly ConsentFlag[]): string {
+  return shellText(flags.flatMap(toArguments));
 }
 
 /** Like `consentFlags`, but as command arguments. */

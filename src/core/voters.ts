@@ -54,9 +54,10 @@ export function describeNonVoters(
 }
 
 function describePromotion(learners: readonly Member[], working: readonly Member[]): string {
-  const endpoint = shellText([working[0]?.endpoint ?? 'VOTER']);
+  const endpoint = working[0]?.endpoint ?? 'VOTER';
   const commands = learners.map(
-    ({ learnerId = 'ID' }) => `\`etcdctl --endpoints ${endpoint} member promote ${learnerId}\``,
+    ({ learnerId = 'ID' }) =>
+      `\`etcdctl --endpoints ${shellText([endpoint])} member promote ${shellText([learnerId])}\``,
   );
   const down = learners.filter(({ state }) => state !== 'ok');
   const first = down.length === 0 ? 'Run' : `Start ${names(down)}, and then run`;

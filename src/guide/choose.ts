@@ -1,3 +1,4 @@
+import { shellText } from '../core/commandLine.ts';
 import { type DrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';
@@ -99,7 +100,7 @@ export function unfit(message: string, assessment: Assessment, playbooks: readon
         ? assessment.verdict === 'ok'
           ? 'Nothing is wrong with the cluster.'
           : 'No playbook fits. `vlog-dr assess` shows what is wrong.'
-        : `These playbooks fit: ${right.map((one) => `\`vlog-dr playbook run ${one.id}\``).join(', ')}.`,
+        : `These playbooks fit: ${right.map((one) => `\`vlog-dr playbook run ${shellText([one.id])}\``).join(', ')}.`,
     context: { fits: right.map((one) => one.id), reasons: message },
   });
 }

@@ -4,7 +4,7 @@ import { chooseExit } from '../commands/assess/command.ts';
 import { withUnfinishedRun } from '../commands/assess/unfinishedRun.ts';
 import type { App } from '../commands/shared/app.ts';
 import type { AnyConfig } from '../config/config.ts';
-import { nextCommand } from '../core/commandLine.ts';
+import { nextCommand, shellText } from '../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { ignoreDrError, refusal } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
@@ -333,7 +333,7 @@ function guidanceText(
     '',
     warning,
     first === undefined ? withoutProposal(guidance, assessment, config) : proposalText(first).trimEnd(),
-    first !== undefined && `Next: \`vlog-dr playbook run ${first.playbook}\``,
+    first !== undefined && `Next: \`vlog-dr playbook run ${shellText([first.playbook])}\``,
     ...others.map(({ playbook, title }) => `Also fits: ${playbook} (${title})`),
     ...open.map(({ runId, command }) => `Not finished: ${command}; \`vlog-dr playbook resume ${runId}\``),
   ).join('\n');
@@ -346,6 +346,6 @@ function withoutProposal({ verdict, practice }: Guidance, assessment: Assessment
   if (unchecked !== undefined) return `${unchecked.message}\nNext: \`vlog-dr doctor\``;
   return (
     'Nothing needs to be done. ' +
-    `Next: practise on a temporary cluster with \`vlog-dr drill run ${practice}\``
+    `Next: practise on a temporary cluster with \`vlog-dr drill run ${shellText([practice])}\``
   );
 }

@@ -1,4 +1,4 @@
-import { consentFlags } from '../core/commandLine.ts';
+import { consentFlags, flagsText } from '../core/commandLine.ts';
 import { type ConsentFlag, decodeConsent, RISK_MEANINGS } from '../core/consent.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import { inputArguments, type MissingInput, nameInput } from '../core/missingInput.ts';
@@ -126,7 +126,7 @@ export class Interview {
   #unexpected(flag: ConsentFlag): DrError {
     const key = answerKey(this.#locate(flag));
     return new DrError('E_CONSENT_MISSING', {
-      message: `The plan needs ${flag}. Nothing was changed by this step.`,
+      message: `The plan needs ${flagsText([flag])}. Nothing was changed by this step.`,
       hint: `Resume the playbook in a terminal, or set \`${key}\` to "${consentWord(flag)}" in its answers file.`,
       context: { needs: [flag], key },
     });

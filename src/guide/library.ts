@@ -4,6 +4,7 @@ import type { Options } from '../cli/options.ts';
 import { GLOBAL_OPTIONS, parseCommandLine } from '../cli/program.ts';
 import type { App } from '../commands/shared/app.ts';
 import type { AnyConfig } from '../config/config.ts';
+import { shellText } from '../core/commandLine.ts';
 import { DrError, ignoreDrError } from '../core/errors.ts';
 import { listOf } from '../core/text.ts';
 import { listAddressedCodes } from './choose.ts';
@@ -38,7 +39,10 @@ export async function loadPlaybooks(
       // The file may be invalid, unreadable or too large.
       const playbook = (await ignoreDrError(() => readPlaybook(app, file)))?.playbook;
       if (playbook !== undefined) known.set(playbook.id, { playbook, file, isShipped: false });
-      else app.reporter.warn(`${file} was skipped. \`vlog-dr playbook lint ${file}\` shows its problems.`);
+      else
+        app.reporter.warn(
+          `${file} was skipped. \`vlog-dr playbook lint ${shellText([file])}\` shows its problems.`,
+        );
     }
   }
   return [...known.values()];

@@ -1,4 +1,5 @@
 import { shellText } from '../core/commandLine.ts';
+import { replaceUnprintable } from '../core/printable.ts';
 import { durationText, listed, momentText } from '../core/text.ts';
 import type { JournalRecord, RunHead, RunSummary } from '../runs/journal.ts';
 import type { Playbook } from './format.ts';
@@ -191,7 +192,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 export function fenced(text: string): string {
   const longest = Math.max(2, ...[...text.matchAll(/`+/g)].map(([ticks]) => ticks.length));
   const fence = '`'.repeat(longest + 1);
-  return `${fence}\n${printable(text)}\n${fence}`;
+  return `${fence}\n${replaceUnprintable(text)}\n${fence}`;
 }
 
 function inline(text: string): string {
@@ -208,11 +209,5 @@ function escaped(text: string): string {
 }
 
 function oneLine(text: string): string {
-  return printable(text).replace(/\s*\n\s*/g, ' ');
-}
-
-function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, (character) =>
-    character === '\n' || character === '\t' ? character : '�',
-  );
+  return replaceUnprintable(text).replace(/\s*\n\s*/g, ' ');
 }

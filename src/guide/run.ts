@@ -234,7 +234,13 @@ export async function manual(context: Context, step: ManualStep): Promise<'done'
   const input = await gatherInput(context, step.check);
   const notYet = unmet(step.check, input);
   if (notYet.length === 0) return 'already so';
-  const answers = new Map([...addressIn(input.assessment), ...progress.answers]);
+  // An instruction has commands, and an answer may be a name that a node has chosen.
+  const answers = new Map(
+    [...addressIn(input.assessment), ...progress.answers].map(([name, value]) => {
+      const text = [value].flat().join(',');
+      return [name, text && shellText([text])];
+    }),
+  );
   const instruction = filled(step.instruction, answers).replace(/\S+/g, (word) => {
     const file = input.files.get(word);
     return file === undefined ? word : shellText([file.path]);

@@ -1,3 +1,4 @@
+import { shellText } from '../core/commandLine.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { capital, folded, listOf, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
@@ -147,7 +148,7 @@ export function shortIntroText({ id, title, doNot }: Playbook): string {
     '',
     title,
     ...(doNot.length === 0 ? [] : paragraph(`What not to do: ${avoided}.`, '  ')),
-    `  For the reasons and all steps: \`vlog-dr playbook show ${id}\``,
+    `  For the reasons and all steps: \`vlog-dr playbook show ${shellText([id])}\``,
     '  You can press Ctrl-C, and resume later at the same step.',
   ].join('\n');
 }
@@ -170,10 +171,17 @@ function stepText(step: Step, index: number): string[] {
   return ['', heading, ...paragraph(step.why, '   '), ...describeStep(step)];
 }
 
+function quoteUnlessAnswer(word: string): string {
+  return /^\$\{[a-z0-9-]+\}$/.test(word) ? word : shellText([word]);
+}
+
 function describeStep(step: Step): string[] {
   switch (step.do) {
     case 'run':
-      return [`   $ vlog-dr ${step.command}`, ...ending(step)];
+      return [
+        ['   $ vlog-dr', ...step.command.split(/\s+/).map(quoteUnlessAnswer)].join(' '),
+        ...ending(step),
+      ];
     case 'manual':
       return [...instructionLines(step.instruction, '   '), ...ending(step)];
     case 'ask':
@@ -228,7 +236,7 @@ export function concludedText(
     return [
       ...told,
       '',
-      `Dry run: nothing was changed. \`vlog-dr playbook run ${playbook.id}\` runs it for real.`,
+      `Dry run: nothing was changed. \`vlog-dr playbook run ${shellText([playbook.id])}\` runs it for real.`,
     ].join('\n');
   return [
     ...told,

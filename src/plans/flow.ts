@@ -2,7 +2,7 @@ import { type Cli, confirmApply, type Files, type Typed } from '../cli/app.ts';
 import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { pasteable, sameCommand } from '../cli/typed.ts';
-import { consentArgs, consentFlags, nextCommand, shellText } from '../core/commandLine.ts';
+import { consentArgs, consentFlags, flagsText, nextCommand, shellText } from '../core/commandLine.ts';
 import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { refusal } from '../core/errors.ts';
@@ -76,7 +76,7 @@ export function refuseByDecision(
   plan: Decision & { readonly kind?: string },
   code: ErrorCode = 'E_CONSENT_MISSING',
   hintFor = (missing: readonly ConsentFlag[]) =>
-    `Fix the cause and plan again, or accept the risk with ${missing.join(' ')}.`,
+    `Fix the cause and plan again, or accept the risk with ${flagsText(missing)}.`,
 ): void {
   if (plan.decision !== 'refuse') return;
   const missing = missingFlags(plan);

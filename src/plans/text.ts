@@ -1,4 +1,4 @@
-import { consentFlags } from '../core/commandLine.ts';
+import { consentFlags, flagsText } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
 import { decodeLogStep, describeBriefly } from '../core/logSteps.ts';
@@ -59,7 +59,7 @@ export function endingText(
   const idle = hasUnresolved ? 'This command cannot resolve the problems above.' : 'No action is needed.';
   return listOf(
     ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
-    missing.length > 0 && `Requires: ${missing.join(' ')}`,
+    missing.length > 0 && `Requires: ${flagsText(missing)}`,
     ...actionsText(plan),
     ...(plan.decision === 'nothing to do' ? ['', idle] : []),
     ...(isRefused ? ['', `${remedy}, or accept the risk.`] : []),

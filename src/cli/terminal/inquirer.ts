@@ -1,7 +1,7 @@
 import type { Readable, Writable } from 'node:stream';
 import type { Choice, GuidedQuestion, GuidedReply } from '../../system/ports.ts';
 import { type Asker, explained } from './prompter.ts';
-import { fitted, type Terminal } from './terminal.ts';
+import { escapeControls, fitted, type Terminal } from './terminal.ts';
 
 /** A list with at least this many choices can be searched by typing. */
 const SEARCH_FROM = 12;
@@ -28,7 +28,11 @@ export async function inquirerAsker(io: {
   const narrower = { ...terminal, columns: terminal.columns - 2 };
 
   const text = async (message: string): Promise<string> =>
-    (await prompt<{ value: string }>([{ type: 'input', name: 'value', message, theme }])).value;
+    (
+      await prompt<{ value: string }>([
+        { type: 'input', name: 'value', message: escapeControls(message, terminal), theme },
+      ])
+    ).value;
 
   /** Shows a list. Returns the selection, or the navigation key that was pressed instead. */
   const list = async (
@@ -41,7 +45,7 @@ export async function inquirerAsker(io: {
     ];
     const base = {
       name: 'value',
-      message: fitted(question.message, narrower),
+      message: escapeControls(fitted(question.message, narrower), terminal),
       theme,
       loop: false,
       pageSize: 10,
@@ -98,8 +102,17 @@ export async function inquirerAsker(io: {
   return {
     text,
     yesNo: async (message) =>
-      (await prompt<{ value: boolean }>([{ type: 'confirm', name: 'value', message, default: false, theme }]))
-        .value,
+      (
+        await prompt<{ value: boolean }>([
+          {
+            type: 'confirm',
+            name: 'value',
+            message: escapeControls(message, terminal),
+            default: false,
+            theme,
+          },
+        ])
+      ).value,
     guided,
   };
 }
@@ -110,8 +123,9 @@ export async function inquirerAsker(io: {
 const VALUE = '=';
 
 function formatChoice({ value, title, consequence }: Choice, terminal: Terminal) {
-  const description = consequence === undefined ? {} : { description: fitted(consequence.trim(), terminal) };
-  return { value: `${VALUE}${value}`, name: title, short: title, ...description };
+  const name = escapeControls(title, terminal);
+  const description = consequence && escapeControls(fitted(consequence.trim(), terminal), terminal);
+  return { value: `${VALUE}${value}`, name, short: name, ...(description !== undefined && { description }) };
 }
 
 function navigationKeys({ canGoBack }: GuidedQuestion) {

@@ -2,24 +2,14 @@ import { once } from 'node:events';
 import type { Ora } from 'ora';
 import { toJson, toJsonPieces } from '../../core/codec/common.ts';
 import { sumBy } from '../../core/compare.ts';
-import { escapeText } from '../../core/restate/objects/objectText.ts';
 import { type Advice, withNext } from '../../core/text.ts';
 import type { Reporter } from '../../system/ports.ts';
 import type { Output } from '../app.ts';
-import { fitted, marked, paint, type Terminal, textTable, widthOf } from './terminal.ts';
+import { escapeControls, fitted, marked, paint, type Terminal, textTable, widthOf } from './terminal.ts';
 
 /** Serializes a JSON document and adds its schema version. */
 export function document(value: object, indent?: number): string {
   return `${toJson({ schemaVersion: 1, ...value }, indent)}\n`;
-}
-
-/**
- * Escapes the characters that would act on a terminal, except for tabs and line ends. The escapes are those
- * of JSON, which itself leaves some control characters unescaped, so a document keeps its value.
- */
-function escapeControls(data: Uint8Array | string): string {
-  const text = typeof data === 'string' ? data : Buffer.from(data).toString();
-  return text.replace(/\r\n|[^\t\n -~]/gu, (found) => (found === '\r\n' ? found : escapeText(found)));
 }
 
 /**
@@ -70,7 +60,10 @@ export function createOutput(
   let hasScreen = false;
   // An application's users control its data. A pipe or a file still gets the exact bytes.
   const writeData = (data: Uint8Array | string) =>
-    stdout.write(terminal.isTerminal ? escapeControls(data) : data);
+    stdout.write(
+      terminal.isTerminal ? escapeControls(Buffer.from(data).toString(), { hasColour: false }) : data,
+    );
+  const writeLine = (text: string) => stdout.write(`${escapeControls(text, terminal)}\n`);
   const writeDocument = (value: object) => {
     for (const piece of toJsonPieces({ schemaVersion: 1, ...value })) writeData(piece);
     stdout.write('\n');
@@ -79,15 +72,15 @@ export function createOutput(
     isVerbose,
     result: (value, text, next) => {
       if (isJson) writeDocument(value);
-      else stdout.write(`${marked(terminal, firstThatFits(text(), next, terminal))}\n`);
+      else writeLine(marked(terminal, firstThatFits(text(), next, terminal)));
     },
     line: (value, text) => {
       if (isJson) writeData(document(value));
-      else stdout.write(`${fitted(text, terminal)}\n`);
+      else writeLine(fitted(text, terminal));
     },
     update: (value, { line, screen }, next) => {
       if (isJson) writeData(document(value));
-      else if (terminal.rows === undefined) stdout.write(`${marked(terminal, line)}\n`);
+      else if (terminal.rows === undefined) writeLine(marked(terminal, line));
       else {
         // Scroll the earlier output off the screen instead of overwriting it.
         if (!hasScreen) stdout.write('\n'.repeat(terminal.rows));
@@ -95,7 +88,7 @@ export function createOutput(
         const { rows, columns } = terminal;
         const nextLines = fitted(withNext('', next).trimStart(), terminal).split('\n').length;
         const shown = cutTo({ rows, columns }, firstThatFits(screen, next, terminal), nextLines);
-        stdout.write(redrawn(marked(terminal, shown)));
+        stdout.write(redrawn(escapeControls(marked(terminal, shown), terminal)));
       }
     },
     bytes: async (chunk) => {
@@ -146,17 +139,18 @@ export function spinnerReporter(terminal: Terminal, ora: (text: string) => Ora):
   return {
     stage: (title) => {
       running.at(-1)?.stop();
-      const spinner = ora(title).start();
+      const toText = (detail?: string) => escapeControls(withDetail(title, detail), terminal);
+      const spinner = ora(toText()).start();
       running.push(spinner);
       const end = (how: 'succeed' | 'fail') => (detail?: string) => {
         running.at(-1)?.stop();
         if (running.includes(spinner)) running.splice(running.indexOf(spinner), 1);
-        spinner[how](withDetail(title, detail));
+        spinner[how](toText(detail));
         running.at(-1)?.start();
       };
       return {
         update: (detail) => {
-          spinner.text = withDetail(title, detail);
+          spinner.text = toText(detail);
         },
         done: end('succeed'),
         failed: end('fail'),

@@ -1,6 +1,7 @@
 import type { Readable, Writable } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
 import Table from 'cli-table3';
+import { escapeText } from '../../core/restate/objects/objectText.ts';
 import { wrapped } from '../../core/text.ts';
 import type { Environment } from '../configFile.ts';
 
@@ -67,6 +68,19 @@ export function paint(
   return terminal.hasColour ? `\u001b[${CODES[style]}m${text}\u001b[0m` : text;
 }
 
+const OWN_COLOURS = [0, ...Object.values(CODES)].map((code) => `\u001b[${code}m`);
+
+/**
+ * Escapes the characters that would act on a terminal, except for tabs, line ends and the colours of `paint`. All text
+ * passes through here on its way out, also into a pipe, because a saved log is shown on a terminal later. The escapes
+ * are those of JSON, which itself leaves some control characters unescaped, so a document keeps its value.
+ */
+export function escapeControls(text: string, { hasColour }: Pick<Terminal, 'hasColour'>): string {
+  return text.replace(/\r\n|[^\t\n -~](?:\[\d+m)?/gu, (found) =>
+    found === '\r\n' || (hasColour && OWN_COLOURS.includes(found)) ? found : escapeText(found),
+  );
+}
+
 const MARKS: readonly (readonly [RegExp, keyof typeof CODES])[] = [
   [
     /\b(?:CRITICAL|CONTRADICTION|(?:POSSIBLY )?LOST|DOWN|UNAVAILABLE|NOT DONE|NOT SERVING|ACCEPTS NO WRITES)\b(?![_-])/g,
@@ -107,12 +121,19 @@ export function widthOf(line: string): number {
   return stripVTControlCharacters(line).length;
 }
 
-/** Matches a space outside backticks, that is, a space that is followed by an even number of backticks. */
-const OUTSIDE_COMMANDS = / (?=[^`]*(?:`[^`]*`[^`]*)*$)/;
+/** Text in backticks is one word. A backtick that belongs to a name must not pair with that of a later command. */
+const QUOTED_OR_SPACE = /`[^`]*`(?!vlog-dr )| /g;
+
+function splitWords(line: string): string[] {
+  const spaces = [...line.matchAll(QUOTED_OR_SPACE)].flatMap(({ 0: found, index }) =>
+    found === ' ' ? index : [],
+  );
+  return [-1, ...spaces].map((before, place) => line.slice(before + 1, spaces[place]));
+}
 
 function broken(line: string, columns: number): string[] {
   const label = /^\s*(?:(?:\d+\.|-|·|!|Next:|CRITICAL|WARN|INFO)\s+)?/.exec(line)?.[0] ?? '';
-  return wrapped(line.slice(label.length).split(OUTSIDE_COMMANDS), { label, width: columns });
+  return wrapped(splitWords(line.slice(label.length)), { label, width: columns });
 }
 
 const EDGES = ['top', 'bottom'].flatMap((edge) => [edge, `${edge}-mid`, `${edge}-left`, `${edge}-right`]);
@@ -128,7 +149,9 @@ export function textTable(
   head: readonly string[],
   cells: readonly (readonly string[])[],
 ): string {
-  const rows = terminal.isTerminal ? folded([head, ...cells], terminal.columns).slice(1) : cells;
+  // The escapes take more columns than the characters that they replace.
+  const plain = cells.map((row) => row.map((cell) => escapeControls(cell, { hasColour: false })));
+  const rows = terminal.isTerminal ? folded([head, ...plain], terminal.columns).slice(1) : plain;
   const table = new Table({
     head: head.map((title) => paint(terminal, 'bold', title)),
     chars: NO_LINES,
@@ -147,7 +170,7 @@ function folded(rows: readonly (readonly string[])[], columns: number): string[]
   const widest = widths.indexOf(Math.max(...widths));
   const others = widths.reduce((sum, width, place) => (place === widest ? sum : sum + width + 2), 0);
   const fold = (cell: string) =>
-    wrapped(cell.split(OUTSIDE_COMMANDS), { label: '', width: Math.max(20, columns - others) }).join('\n');
+    wrapped(splitWords(cell), { label: '', width: Math.max(20, columns - others) }).join('\n');
   return rows.map((row) => row.map((cell, index) => (index === widest ? fold(cell) : cell)));
 }
 
@@ -157,9 +180,10 @@ export function openTerminal(
 ): Terminal {
   const isTerminal = stream.isTTY === true;
   const hasUnicode = wantsUnicode(env);
+  const hasColour = wantsColour(isTerminal, env);
   return {
     isTerminal,
-    hasColour: wantsColour(isTerminal, env),
+    hasColour,
     hasUnicode,
     // A serial console reports its size as 0.
     columns: stream.columns || 100,
@@ -168,7 +192,7 @@ export function openTerminal(
       return wantsMotion(isTerminal, env) && stream.rows !== 0 ? stream.rows : undefined;
     },
     write: (text) => {
-      stream.write(isTerminal && !hasUnicode ? toAscii(text) : text);
+      stream.write(escapeControls(isTerminal && !hasUnicode ? toAscii(text) : text, { hasColour }));
     },
   };
 }

@@ -1,4 +1,4 @@
-import { nextCommand } from '../../core/commandLine.ts';
+import { nextCommand, shellText } from '../../core/commandLine.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
@@ -176,7 +176,7 @@ export function nextAfterAssess(assessment: Assessment): string {
   if (isOnlyDiagnosed && cluster.engine === 'native' && next.playbook !== null)
     return (
       'start the MetaStore with its data, or correct its address. ' +
-      `If you cannot: \`vlog-dr playbook run ${next.playbook}\``
+      `If you cannot: \`vlog-dr playbook run ${shellText([next.playbook])}\``
     );
   const playbook =
     next.playbook === null || next.command.verb === 'playbook run' ? '' : ` (playbook ${next.playbook})`;
@@ -232,7 +232,7 @@ function adviseIfLost(server: string, findings: Assessment['findings']): string 
   const isStranded = codes.has('LOG_NOT_WRITABLE') && !codes.has('LOGLET_UNSEALABLE');
   return isStranded || codes.has('SUCCESSOR_IMPOSSIBLE')
     ? `If ${server} is permanently lost, start another server, and add it to the configuration.`
-    : `If ${server} is permanently lost, run \`vlog-dr retire ${server}\`.`;
+    : `If ${server} is permanently lost, run \`vlog-dr retire ${shellText([server])}\`.`;
 }
 
 function withoutRestateCommand(assessment: Assessment): string {
@@ -259,7 +259,7 @@ function adviseRemedy(findings: Assessment['findings']): string {
     if (severity === 'info') continue;
     const remedy = findRemedy(code);
     if (remedy !== undefined) return `resolve ${code}. ${remedy}`;
-    if (playbook !== null) return `\`vlog-dr playbook run ${playbook}\``;
+    if (playbook !== null) return `\`vlog-dr playbook run ${shellText([playbook])}\``;
   }
   return 'no command can improve the situation at present.';
 }

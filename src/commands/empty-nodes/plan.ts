@@ -1,4 +1,4 @@
-import { nextCommand } from '../../core/commandLine.ts';
+import { flagsText, nextCommand } from '../../core/commandLine.ts';
 import { hasConsent, missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { formatTime } from '../../core/moment.ts';
@@ -52,7 +52,7 @@ function emptyNodesText(plan: EmptyNodesPlan): string {
     dataUntil !== undefined && `The repository has the data of this cluster up to ${momentText(dataUntil)}.`,
     ...nodes.map((node) => describeNode(plan, node)),
     ...problems.map((problem) => `ATTENTION: ${problem}`),
-    missing.length > 0 && `Requires: ${missing.join(' ')}`,
+    missing.length > 0 && `Requires: ${flagsText(missing)}`,
     ...actionsText(plan),
     decision === 'nothing to do' && 'No reachable node holds data.',
   ).join('\n');
@@ -70,7 +70,7 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
       : refuseByDecision(
           { ...plan, problems: ['The data of a node is moved aside only if you name it.', ...plan.problems] },
           'E_CONSENT_MISSING',
-          (missing) => `Add ${missing.join(' ')}.`,
+          (missing) => `Add ${flagsText(missing)}.`,
         ),
   apply: async (plan, context) => {
     const { setAsideAs, unread } = await runProcedure(emptyNodesSteps(plan), {

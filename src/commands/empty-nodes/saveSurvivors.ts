@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { flagsText } from '../../core/commandLine.ts';
 import { encodeConsent, listSubjects } from '../../core/consent.ts';
 import { attempt, DrError, isFailure, isPortError, PortError, reasonOf } from '../../core/errors.ts';
 import { listJoined } from '../../core/restate/evidence.ts';
@@ -225,7 +226,7 @@ function unarchived({ keptBy }: EmptyNodesPlan, problem: string, logIds: readonl
     hint: listOf(
       'Remove the cause, for example with credentials that can write to the repository, and run the command again.',
       `Otherwise ${adviseKeeping(keptBy)}`,
-      flags.length > 0 && `To give it up, add ${flags.join(' ')}.`,
+      flags.length > 0 && `To give it up, add ${flagsText(flags)}.`,
     ).join(' '),
   });
 }

@@ -1,3 +1,4 @@
+import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { describeGeneration } from '../../core/native/generation.ts';
 import { exportCommand } from '../../core/native/reconstruct/holdings.ts';
@@ -51,7 +52,10 @@ function fenceText(plan: FencePlan): string {
     ...plan.quarantine.flatMap(outsideText),
     ...plan.servers
       .filter((server) => server.state === 'not admitted' && server.detail === undefined)
-      .map((server) => `${server.id} has a new store. Admit it with \`vlog-dr admit ${server.id} --apply\`.`),
+      .map(
+        (server) =>
+          `${server.id} has a new store. Admit it with \`vlog-dr admit ${shellText([server.id])} --apply\`.`,
+      ),
     ...endingText(plan, { hasUnresolved: hasUnresolved(plan) }),
   ].join('\n');
 }

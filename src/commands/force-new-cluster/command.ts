@@ -1,6 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import type { Options } from '../../cli/options.ts';
+import { shellText } from '../../core/commandLine.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
@@ -124,7 +125,7 @@ function wantedMembers(
     );
   if (growTo <= members.length) return growTo;
   throw usageError(
-    `--grow-to ${growTo} needs ${growTo} members in \`metaStore.members\`, ` +
+    `--grow-to ${shellText([String(growTo)])} needs ${growTo} members in \`metaStore.members\`, ` +
       `but only ${members.length} ${inflect(members.length, 'is', 'are')} configured.`,
   );
 }

@@ -1,6 +1,7 @@
 import type { Command } from '../../cli/app.ts';
 import { formatCell, formatCsvLine, formatLongTable } from '../../cli/valueText.ts';
 import { toJson } from '../../core/codec/common.ts';
+import { shellText } from '../../core/commandLine.ts';
 import { chunked } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
@@ -20,7 +21,7 @@ const FORMATS = ['table', 'json', 'csv'] as const;
 export const queryCommand: Command<App, 'history query'> = async (app, [sql], options) => {
   const format = options.oneOf('format', FORMATS) ?? (app.flags.json ? 'json' : 'table');
   if (app.flags.json && format !== 'json')
-    throw usageError(`--json cannot be combined with --format ${format}.`);
+    throw usageError(`--json cannot be combined with --format ${shellText([format])}.`);
   if (sql?.trim() === '') throw usageError('The query is empty.');
   if (sql === undefined && format === 'csv') throw usageError('--format csv needs a query.');
   const at = options.required('at');
@@ -56,7 +57,7 @@ function describeNode(at: number, adminUrl: string): string {
   return [
     `A temporary node holds ${formatTime(at)}. Its admin API is ${adminUrl}.`,
     `  $ RESTATE_ADMIN_URL=${adminUrl} restate sql "SELECT * FROM state LIMIT 10"`,
-    `  $ curl ${adminUrl}/query --json '{"query": "SELECT * FROM state LIMIT 10"}'`,
+    `  $ curl ${shellText([adminUrl])}/query --json '{"query": "SELECT * FROM state LIMIT 10"}'`,
     'Only your account can query it. Press Ctrl-C to stop and delete it.',
   ].join('\n');
 }

@@ -4,7 +4,7 @@ import type { AnyConfig, RepositoryConfig } from '../../config/config.ts';
 import { draftRestateConfig } from '../../config/draft.ts';
 import { type ConfigEdit, editConfig } from '../../config/edits.ts';
 import { parseConfigText } from '../../config/parse.ts';
-import { nextCommand } from '../../core/commandLine.ts';
+import { nextCommand, shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, usageError } from '../../core/errors.ts';
@@ -139,7 +139,7 @@ async function findStoredCluster(
     if (current !== undefined && String(current) !== cluster.id)
       app.reporter.warn(
         `Cluster ${current} has replaced cluster ${cluster.id}, so a restore uses or offers its backups. ` +
-          `To recover its configuration instead, pass --cluster-id ${current}.`,
+          `To recover its configuration instead, pass --cluster-id ${shellText([String(current)])}.`,
       );
     if (cluster.driver === 'native')
       await warnOfStaleKey(
@@ -180,7 +180,7 @@ async function choose(
   const [only, ...others] = matching;
   if (only !== undefined && others.length === 0) return only;
   const list = (clusters: readonly StoredCluster[]): string =>
-    clusters.map((cluster) => `\n  --cluster-id ${cluster.id}: ${describe(cluster)}`).join('');
+    clusters.map((cluster) => `\n  --cluster-id ${shellText([cluster.id])}: ${describe(cluster)}`).join('');
   if (only === undefined)
     throw new DrError('E_USAGE', {
       message: `No cluster in ${url} matches --driver, --new, --name and --cluster-id. Nothing was done. It holds:${list(all)}`,

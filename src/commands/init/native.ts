@@ -3,7 +3,7 @@ import type { Options } from '../../cli/options.ts';
 import { type DraftCredentials, type DraftServer, draftConfig } from '../../config/draft.ts';
 import { METASTORE_FORMS, parseMetaStore } from '../../config/normalize.ts';
 import { describeValue } from '../../config/problems.ts';
-import { nextCommand } from '../../core/commandLine.ts';
+import { nextCommand, shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { plural } from '../../core/text.ts';
@@ -58,7 +58,10 @@ export async function initFromServer(app: App, options: Options<'init'>): Promis
   for (const [id, location] of locations) {
     const url =
       urls.get(id) ??
-      (await app.prompter.text({ message: `Address of LogServer ${id}:`, flag: `--server ${id}=URL` }));
+      (await app.prompter.text({
+        message: `Address of LogServer ${id}:`,
+        flag: `--server ${shellText([id])}=URL`,
+      }));
     logServers.push({ id, url, location });
   }
   logServers.sort((a, b) => (a.id < b.id ? -1 : 1));

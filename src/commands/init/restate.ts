@@ -120,12 +120,12 @@ function requireOneCluster(namespace: string, { answers, silent }: ReturnType<ty
       message:
         `No Restate pod in namespace ${namespace} answers: ` +
         `${[...new Set(silent.map(({ reason }) => reason))].join('; ')}. No file was written.`,
-      hint: `Check the pods with \`kubectl -n ${namespace} get pods\`.`,
+      hint: `Check the pods with \`kubectl -n ${shellText([namespace])} get pods\`.`,
     });
   if (others.length === 0) return name;
   throw usageError(
     `Namespace ${namespace} runs several Restate clusters (${[name, ...others].join(', ')}). ` +
-      `Choose one with --kubernetes ${namespace}/STATEFULSET.`,
+      `Choose one with --kubernetes ${shellText([namespace])}/STATEFULSET.`,
   );
 }
 

@@ -52,7 +52,7 @@ export const keysRotateCommand: Command<App, 'keys rotate'> = async (app, _, opt
   if (trusted === undefined)
     throw usageError('The configuration has no key. Use `vlog-dr keys create` to create the first one.');
   const { key, file, configured } = await makeKey(app, await findTarget(app, options));
-  const old = trusted.map((one) => `  \`vlog-dr keys revoke ${one} --apply\``);
+  const old = trusted.map((one) => `  \`vlog-dr keys revoke ${shellText([one])} --apply\``);
   return print(app, { key, file }, [
     `Wrote the next private key to ${file}. Follow these steps in order:`,
     '1. Add the new file to your off-site copy of the keys. A recovery with the old key cannot use later backups.',

@@ -1,5 +1,6 @@
 import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
+import { shellText } from '../../core/commandLine.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { usageError } from '../../core/errors.ts';
 import { byDomain, LEVELS, type Level, type Loss, type ServerLocation } from '../../core/placement/losses.ts';
@@ -63,6 +64,8 @@ function wholeName(level: Level, name: string, placed: readonly ServerLocation[]
   const [only] = meant;
   if (only !== undefined && meant.length === 1) return only;
   if (meant.length > 1)
-    throw usageError(`--lose ${level}=${name} could be ${meant.join(' or ')}: use the full name.`);
+    throw usageError(
+      `--lose ${shellText([level])}=${name} could be ${meant.join(' or ')}: use the full name.`,
+    );
   throw usageError(`There is no ${level} ${name}. Known: ${known.join(', ') || 'none'}.`);
 }

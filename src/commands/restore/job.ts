@@ -1,5 +1,6 @@
 import type { Options } from '../../cli/options.ts';
 import { parseLogId, toFlag } from '../../cli/options.ts';
+import { shellText } from '../../core/commandLine.ts';
 import { usageError } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
 import { parseTime } from '../../core/moment.ts';
@@ -169,7 +170,9 @@ async function usesVolumes(
   const needsVolumes = from === 'volumes' ? '`--from volumes`' : findUnread('repository');
   const withTime = parseTime(wanted) === undefined ? undefined : '--to with a time';
   const needsRepository =
-    from !== undefined && from !== 'volumes' ? `\`--from ${from}\`` : (findUnread('volumes') ?? withTime);
+    from !== undefined && from !== 'volumes'
+      ? `\`--from ${shellText([from])}\``
+      : (findUnread('volumes') ?? withTime);
   if (needsVolumes !== undefined && needsRepository !== undefined)
     throw usageError(
       `${needsVolumes} applies only to restoring a point onto volume copies, and ` +

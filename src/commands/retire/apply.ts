@@ -1,3 +1,4 @@
+import { shellText } from '../../core/commandLine.ts';
 import { listSubjects } from '../../core/consent.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -125,7 +126,7 @@ async function retireStore(cluster: Cluster, plan: RetirePlan): Promise<void> {
         'It is still serving; no chain was changed.',
       hint:
         'Plan again, one server at a time. ' +
-        `\`vlog-dr reconfigure LOG --exclude ${id} --apply\` moves a log off the server.`,
+        `\`vlog-dr reconfigure LOG --exclude ${shellText([id])} --apply\` moves a log off the server.`,
     });
   if (reply?.kind === 'no')
     throw new DrError('E_PLAN_OUT_OF_DATE', {

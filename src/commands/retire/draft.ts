@@ -9,6 +9,7 @@ import {
   spanSchema,
   storeIdSchema,
 } from '../../core/codec/common.ts';
+import { shellText } from '../../core/commandLine.ts';
 import { type AcceptedLoss, planConsents } from '../../core/consent.ts';
 import { describeRule } from '../../core/durability.ts';
 import { type Copy, listLoglets, type Observation, type ServerAnswer } from '../../core/evidence.ts';
@@ -242,7 +243,7 @@ function findBlockers(
       `The recovery that started generation ${describeGeneration(generation)} is unfinished. ` +
         'Finish it first.',
     ...logs.flatMap(({ logId, inLastNodeset, pendingIn }) => {
-      const first = `run \`vlog-dr reconfigure ${logId} --exclude ${server} --apply\` first.`;
+      const first = `run \`vlog-dr reconfigure ${logId} --exclude ${shellText([server])} --apply\` first.`;
       return listOf(
         inLastNodeset && `Log ${logId} appends to ${server}: ${first}`,
         pendingIn.length > 0 &&
@@ -309,7 +310,7 @@ function notices(
   // `repair` cannot copy from an unreachable server.
   const helps = isSilent
     ? `if ${server} is gone, they are lost with it.`
-    : `\`vlog-dr repair --replace ${server} --apply\` copies them.`;
+    : `\`vlog-dr repair --replace ${shellText([server])} --apply\` copies them.`;
   return listOf(
     isSilent &&
       !consent.destroyed &&
@@ -359,6 +360,6 @@ function describeStripesWithoutSpare(
   return (
     `${server} holds a stripe of ${first}${more}. Every other reachable server already holds a stripe, ` +
     'so none can take over that copy. To keep the number of copies, ' +
-    `first add a server and run \`vlog-dr repair --replace ${server} --apply\`.`
+    `first add a server and run \`vlog-dr repair --replace ${shellText([server])} --apply\`.`
   );
 }

@@ -1,4 +1,4 @@
-import { nextCommand } from '../../core/commandLine.ts';
+import { flagsText, nextCommand, shellText } from '../../core/commandLine.ts';
 import { type ConsentFlag, hasConsent, missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { intervals, listOf } from '../../core/text.ts';
@@ -40,11 +40,11 @@ export const retireKind: NativePlanKind<RetirePlan> = {
 
 /** Suggests the option that loses no data first, and then the conditions for the alternative. */
 function suggestNext({ server, needs }: RetirePlan, missing: readonly ConsentFlag[]): string {
-  const copies = `\`vlog-dr repair --replace ${server} --apply\` copies the entries that only ${server} holds`;
+  const copies = `\`vlog-dr repair --replace ${shellText([server])} --apply\` copies the entries that only ${server} holds`;
   const saves = hasConsent(needs, 'destroyed') ? `Start ${server}: ${copies}` : copies;
   const otherwise = hasConsent(missing, 'destroyed')
-    ? `Only if every disk of ${server} is destroyed, add ${missing.join(' ')}.`
-    : `To give up those positions, add ${missing.join(' ')}.`;
+    ? `Only if every disk of ${server} is destroyed, add ${flagsText(missing)}.`
+    : `To give up those positions, add ${flagsText(missing)}.`;
   return `${saves}; then plan again. ${otherwise}`;
 }
 

@@ -57,11 +57,11 @@ export function adviseOnMembers({
 /** The commands that free space in etcd, ready to be typed. */
 function describeCompaction({ members }: Members): string {
   const answering = members.filter(({ state }) => state === 'ok');
-  const endpoints = shellText([answering.map(({ endpoint }) => endpoint).join(',')]);
+  const endpoints = answering.map(({ endpoint }) => endpoint).join(',');
   const revision = latestRevision(answering);
-  const compact = revision === 0n ? '' : `\`etcdctl compact --physical ${revision}\`, `;
+  const compact = revision === 0n ? '' : `\`etcdctl compact --physical ${shellText([String(revision)])}\`, `;
   return (
-    `To free space, run \`export ETCDCTL_ENDPOINTS=${endpoints}\`, ` +
+    `To free space, run \`export ETCDCTL_ENDPOINTS=${shellText([endpoints])}\`, ` +
     `then ${compact}\`etcdctl defrag --cluster --command-timeout 60s\` and \`etcdctl alarm disarm\`. ` +
     "If it stays full, raise etcd's --quota-backend-bytes."
   );

@@ -1,3 +1,4 @@
+import { shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, RepositoryFull } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
@@ -200,8 +201,8 @@ async function listRetentionOwners(repository: Repository, cluster: string): Pro
 /** Formats a follower's retention as the options that set it. */
 export function describeRetention({ keepPoints, keepPointsForMs }: FollowerPolicy): string {
   return [
-    ...(keepPointsForMs === undefined ? [] : [`--retention ${formatDuration(keepPointsForMs)}`]),
-    ...(keepPoints === undefined ? [] : [`--keep-points ${keepPoints}`]),
+    ...(keepPointsForMs === undefined ? [] : [`--retention ${shellText([formatDuration(keepPointsForMs)])}`]),
+    ...(keepPoints === undefined ? [] : [`--keep-points ${shellText([String(keepPoints)])}`]),
   ].join(' ');
 }
 

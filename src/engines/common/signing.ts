@@ -1,5 +1,6 @@
 import { stat } from 'node:fs/promises';
 import type { KeysConfig } from '../../config/config.ts';
+import { shellText } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError } from '../../core/errors.ts';
 import type { Repository } from '../../repository/repository.ts';
@@ -108,7 +109,7 @@ async function readSecret(file: string, what: string): Promise<string> {
   if (isPrivate(await stat(file))) return text;
   throw badCredential(
     `Other users of this machine can read the ${what} ${file}.`,
-    `Run \`chmod 600 ${file}\`. If the file may have been read already, ` +
+    `Run \`chmod 600 ${shellText([file])}\`. If the file may have been read already, ` +
       'see "A key was stolen" in docs/reference/repository.md.',
   );
 }

@@ -1,5 +1,5 @@
 import type { DockerControl } from '../../config/config.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { scriptText, shellText } from '../../core/commandLine.ts';
 import { assertDataInVolume, containerName, dockerDriver, inspectContainer } from './docker.ts';
 import type { HostedServer, MemberDriver, Streams } from './driver.ts';
 import type { StreamingRunner } from './runner.ts';
@@ -57,7 +57,7 @@ export function defineHelper(
   { helperImage = DEFAULT_HELPER_IMAGE }: DockerControl,
   server: HostedServer,
 ): string {
-  const member = shellText([containerName(server)]);
+  const member = scriptText([containerName(server)]);
   const inspect = (field: string): string => `$(docker container inspect -f "{{${field}}}" ${member})`;
   const body = [
     `image=${inspect('.Image')} && user=${inspect('.Config.User')} || exit`,
@@ -68,7 +68,7 @@ export function defineHelper(
     'id=',
     'trap "docker rm -fv \\$source \\$id >/dev/null 2>&1" EXIT',
     'programs=',
-    `docker cp -L $source:/bin/sh - >/dev/null 2>&1 || { image=${shellText([helperImage])}; programs="etcd etcdctl etcdutl"`,
+    `docker cp -L $source:/bin/sh - >/dev/null 2>&1 || { image=${scriptText([helperImage])}; programs="etcd etcdctl etcdutl"`,
     // The helper image does not know the names of the other image's users.
     'case $user in *[!0-9:]*) user=;; esac; }',
     `id=$(docker create -i --network=none --volumes-from=${member} --user="$user" --entrypoint=sh "$image" -c "$script" sh "$@") || exit`,

@@ -1,5 +1,5 @@
 import type { HooksControl } from '../../config/config.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { scriptText } from '../../core/commandLine.ts';
 import { PortError } from '../../core/errors.ts';
 import type { HostedServer, MemberDriver } from './driver.ts';
 import { asInput, OUTPUT_BEGINS, requireSuccess, runProgram, runStreamedShell } from './program.ts';
@@ -52,7 +52,7 @@ export function hooksDriver(control: HooksControl): MemberDriver {
     runScript: (server, script) => run('shell', server, { input: asInput(script) }),
     async transfer(server, script, streams) {
       const subject = 'the shell hook';
-      const command = shellText(['sh', '-c', script]);
+      const command = scriptText(['sh', '-c', script]);
       const outcome = await runStreamedShell(control.shell, command, streams, options(server));
       if (requireSuccess(subject, outcome).endsWith(`${OUTPUT_BEGINS}\n`)) return;
       throw new PortError('outcomeUnknown', { subject, message: 'it did not run the script' });

@@ -1,5 +1,5 @@
 import type { HooksControl, KubernetesControl, ProcessControl, SystemdControl } from '../../config/config.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { scriptText, shellText } from '../../core/commandLine.ts';
 import { GRACE_SECONDS, type HostedServer } from './driver.ts';
 import { podCommands } from './kubernetes/podCommands.ts';
 import { podName } from './kubernetes/pods.ts';
@@ -47,7 +47,7 @@ function withSystemd(control: SystemdControl, server: HostedServer): HostCommand
 }
 
 function withDocker({ name, container = name }: HostedServer): HostCommands {
-  const quoted = shellText([container]);
+  const quoted = scriptText([container]);
   const inspect = (field: string) => `"$(docker inspect --format '{{${field}}}' ${quoted})"`;
   const refusal = "echo 'Not stopped: a container that was started with --rm would be deleted.'";
   return {
@@ -57,11 +57,11 @@ function withDocker({ name, container = name }: HostedServer): HostCommands {
         `else docker stop -t ${GRACE_SECONDS} ${quoted}; fi`,
     ],
     start: [`docker start ${quoted}`],
-    log: `docker logs --tail 20 ${quoted}`,
+    log: shellText(['docker', 'logs', '--tail', '20', container]),
     // Use the server's own image, because another image might have to be pulled first.
     offline: (script) => [
       `docker run --rm --volumes-from ${quoted} --user ${inspect('.Config.User')} --entrypoint ` +
-        `sh ${inspect('.Image')} ${shellText(['-c', script])}`,
+        `sh ${inspect('.Image')} ${scriptText(['-c', script])}`,
     ],
   };
 }
@@ -83,11 +83,11 @@ function withKubernetes(control: KubernetesControl, server: HostedServer): HostC
  */
 function withHooks(control: HooksControl, server: HostedServer): HostCommands {
   const hook = (words: readonly string[]) =>
-    shellText(['env', `VLOG_DR_NODE=${server.name}`, `VLOG_DR_NODE_HOST=${serverHost(server)}`, ...words]);
+    scriptText(['env', `VLOG_DR_NODE=${server.name}`, `VLOG_DR_NODE_HOST=${serverHost(server)}`, ...words]);
   return {
     where: `In ${control.directory}, for ${server.name}`,
     stop: [hook(control.stop)],
     start: [hook(control.start)],
-    offline: (script) => [`${shellText(['printf', '%s\\n', script])} | ${hook(control.shell)}`],
+    offline: (script) => [`${scriptText(['printf', '%s\\n', script])} | ${hook(control.shell)}`],
   };
 }

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { SshConfig } from '../../config/config.ts';
 import { hostName } from '../../config/restateAddresses.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { scriptText } from '../../core/commandLine.ts';
 import { PortError } from '../../core/errors.ts';
 import type { HostedServer, Streams } from './driver.ts';
 import {
@@ -32,7 +32,7 @@ export function localRunner(sudo: boolean): StreamingRunner {
     const outcome =
       streams === undefined
         ? await runProgram(command)
-        : await runStreamedShell(['sh'], shellText(command), streams);
+        : await runStreamedShell(['sh'], scriptText(command), streams);
     return requireSuccess(words[0] ?? '', outcome);
   };
 }
@@ -74,7 +74,7 @@ export function sshRunner(
   return async (server, words, streams) => {
     const host = serverHost(server);
     const ssh = ['ssh', ...(sharing?.options(host) ?? []), ...options, '--', host, 'sh'];
-    const command = shellText(withSudo(sudo, words));
+    const command = scriptText(withSudo(sudo, words));
     const outcome =
       streams === undefined
         ? await runProgram(ssh, { input: asInput(`echo '${OUTPUT_BEGINS}'; ${command}`) })

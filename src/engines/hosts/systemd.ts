@@ -1,5 +1,5 @@
 import type { SystemdControl } from '../../config/config.ts';
-import { shellText } from '../../core/commandLine.ts';
+import { scriptText } from '../../core/commandLine.ts';
 import { ignorePortError, PortError } from '../../core/errors.ts';
 import type { HostedServer, MemberDriver, ServerState } from './driver.ts';
 import type { StreamingRunner } from './runner.ts';
@@ -23,7 +23,7 @@ function systemctl(control: SystemdControl, server: HostedServer, ...args: strin
 }
 
 export function unitCommand(control: SystemdControl, server: HostedServer): UnitCommand {
-  return (...args) => shellText(systemctl(control, server, ...args));
+  return (...args) => scriptText(systemctl(control, server, ...args));
 }
 
 export function systemdDriver(control: SystemdControl, run: StreamingRunner): MemberDriver {

@@ -5,6 +5,7 @@ import type { Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import type { App } from '../../commands/shared/app.ts';
 import { toJson } from '../../core/codec/common.ts';
+import { shellText } from '../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, messageOf, usageError } from '../../core/errors.ts';
 import { logId } from '../../core/ids.ts';
@@ -72,7 +73,7 @@ async function saveRecord(
   const { scenario, seed, startedAt, software, metaStore, title } = result;
   const moment = new Date(startedAt).toISOString().replace(/[-:.]/g, '');
   const path = join(directory, `${moment}-${scenario}-${seed}`);
-  const again = `vlog-dr drill run ${scenario} --seed ${seed} --metastore ${metaStore}`;
+  const again = `vlog-dr drill run ${scenario} --seed ${shellText([String(seed)])} --metastore ${shellText([metaStore])}`;
   const page = report(
     `Drill: ${title}`,
     list([`Run: ${momentText(startedAt)}`, `Version: ${software}`, `To repeat it: \`${again}\``]),

@@ -146,7 +146,7 @@ export const copy: Command<App, 'sandbox copy-metastore'> = async (app, _, optio
   app.out.result(result, () =>
     result.config === undefined
       ? `The current registers were copied to ${result.copy}.`
-      : `A second control plane answers at ${result.url}. To use it, pass \`--config ${result.config}\`.`,
+      : `A second control plane answers at ${result.url}. To use it, pass \`--config ${shellText([result.config])}\`.`,
   );
   return EXIT.done;
 };

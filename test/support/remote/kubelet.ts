@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import { type AddressInfo, connect } from 'node:net';
 import { join } from 'node:path';
 import { CoreV1Api, type Informer, KubeConfig, makeInformer, type V1Pod } from '@kubernetes/client-node';
-import { shellText } from '../../../src/core/commandLine.ts';
+import { scriptText } from '../../../src/core/commandLine.ts';
 import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
 import type { ControlPlane } from './controlPlane.ts';
 import { hasExited, startServer, stopServer } from './processes.ts';
@@ -219,8 +219,8 @@ export class TestKubelet {
     const files = [[this.#hostsFile, '/etc/hosts'] as const, [this.#program, '/restate-server'] as const];
     for (const [, target] of files) writeFileSync(join(root, target), '', { flag: 'a' });
     const script = [...system, ...mounts, ...files]
-      .map(([source, target]) => shellText(['mount', '--rbind', source, join(root, target)]))
-      .concat(`exec ${shellText(['chroot', root, ...command])}`);
+      .map(([source, target]) => scriptText(['mount', '--rbind', source, join(root, target)]))
+      .concat(`exec ${scriptText(['chroot', root, ...command])}`);
     return ['unshare', '--mount', 'sh', '-ec', script.join('\n')];
   }
 

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { shellText } from '../../../src/core/commandLine.ts';
+import { scriptText } from '../../../src/core/commandLine.ts';
 import { eventually } from '../restate.ts';
 import { freePort, hasExited, output, REMOTE_BIN, startServer, stopServer, succeeds } from './processes.ts';
 
@@ -41,14 +41,14 @@ export class SshHost {
   }
 
   run(...words: string[]): Promise<string> {
-    return output(join(REMOTE_BIN, 'ssh'), ['-F', this.configFile, HOST, shellText(words)]);
+    return output(join(REMOTE_BIN, 'ssh'), ['-F', this.configFile, HOST, scriptText(words)]);
   }
 
   /** Installs a unit that is restarted whenever it exits, as production units are. */
   async addUnit(name: string, command: readonly string[]): Promise<void> {
     const unit =
       '[Unit]\nDefaultDependencies=no\n[Service]\nExecStart=' +
-      `${shellText(command)}\nRestart=always\nRestartSec=100ms\nTimeoutStopSec=20\nStandardOutput=append:` +
+      `${scriptText(command)}\nRestart=always\nRestartSec=100ms\nTimeoutStopSec=20\nStandardOutput=append:` +
       `${join(this.dir, 'log')}\n`;
     await writeFile(join(this.dir, 'units', `${name}.service`), unit);
   }

@@ -1,3 +1,5 @@
+import { replaceUnprintable } from '../../../core/printable.ts';
+
 /** Text that is already HTML. Every other value is escaped when it is inserted into a page. */
 export class Markup {
   readonly text: string;
@@ -33,9 +35,7 @@ const ENTITIES: Readonly<Record<string, string>> = {
 
 /** Also replaces control characters, such as a terminal escape sequence in an error message. */
 function escaped(text: string): string {
-  return text
-    .replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character)
-    .replace(/\p{Cc}/gu, (character) => (character === '\n' || character === '\t' ? character : '�'));
+  return replaceUnprintable(text).replace(/[&<>"']/g, (character) => ENTITIES[character] ?? character);
 }
 
 /** The length of our own ids. Words up to this length stay on one line, even in a narrow column. */

@@ -1,6 +1,6 @@
 import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
-import { consentArgs } from '../../../core/commandLine.ts';
+import { consentArgs, shellText } from '../../../core/commandLine.ts';
 import { hasConsent } from '../../../core/consent.ts';
 import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
@@ -20,12 +20,12 @@ export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: T
     // A single command must choose the sides for all logs, so repeat the earlier choices. Otherwise it would
     // ask for them again.
     const earlier = (consent.chosenSides ?? []).filter(({ logId }) => logId !== forked.logId);
-    const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }]
-      .map(({ logId, logletId }) => `${logId}=${logletId}`)
-      .join(' --choose-side ');
+    const sides = [...earlier, { logId: forked.logId, logletId: side.logletId }].flatMap(
+      ({ logId, logletId }) => ['--choose-side', `${logId}=${logletId}`],
+    );
     return (
       'find out which side is correct (`vlog-dr playbook run split-brain`), then keep it, ' +
-      `for example with \`vlog-dr rebuild-metastore --from-loglets --choose-side ${sides}\``
+      `for example with \`vlog-dr rebuild-metastore --from-loglets ${shellText(sides)}\``
     );
   }
   if (logs.some((log) => log.verdict === 'contradiction'))

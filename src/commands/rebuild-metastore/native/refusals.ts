@@ -1,4 +1,4 @@
-import { consentFlags } from '../../../core/commandLine.ts';
+import { consentFlags, flagsText } from '../../../core/commandLine.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import type { LogPlan } from '../../../core/native/reconstruct/rebuild.ts';
@@ -33,7 +33,7 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
     message,
     hint:
       needs.length > 0
-        ? `Bring back the servers that can resolve this, or accept the risk with ${needs.join(' ')}.`
+        ? `Bring back the servers that can resolve this, or accept the risk with ${flagsText(needs)}.`
         : 'Bring back the servers that can resolve this, and plan again.',
     context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
   });

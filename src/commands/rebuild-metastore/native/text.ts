@@ -1,7 +1,7 @@
 import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { within, without } from '../../../core/archive.ts';
-import { nextCommand } from '../../../core/commandLine.ts';
+import { flagsText, nextCommand, shellText } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
 import type { Interval, LogId } from '../../../core/ids.ts';
@@ -115,7 +115,7 @@ function logText(log: LogPlan, detail: Detail): string[] {
     log.wouldSettle.length > 0 && `  To resolve this, bring back any of these: ${anyOfText(log.wouldSettle)}`,
     log.tooLarge !== undefined && `  TOO LARGE: ${log.tooLarge}`,
     ...log.changes.map((change) => `  ${change}`),
-    log.needs.length > 0 && log.decision !== 'install' && `  Requires: ${log.needs.join(' ')}`,
+    log.needs.length > 0 && log.decision !== 'install' && `  Requires: ${flagsText(log.needs)}`,
   );
 }
 
@@ -312,7 +312,7 @@ export function nextAfterRebuild({ logs, consent }: RebuildPlan): string {
     ? logs.filter((log) => log.repositoryMissing !== undefined).map((log) => log.logId)
     : [];
   return released.length > 0
-    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${released.join(' ')}\` to bind the ` +
+    ? `\`vlog-dr backup\`, then \`vlog-dr reconfigure ${shellText(released)}\` to bind the ` +
         'logs to the new repository, and then `vlog-dr verify`.'
     : '`vlog-dr verify`, and `vlog-dr fence` when unreachable servers return.';
 }

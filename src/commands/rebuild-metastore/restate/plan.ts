@@ -1,5 +1,5 @@
 import type { Typed } from '../../../cli/app.ts';
-import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
+import { flagsText, type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { type ConsentFlag, encodeConsent, hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
@@ -170,14 +170,14 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
       'E_CONSENT_MISSING',
       (missing) =>
         'Run `vlog-dr assess`, which explains the restore. ' +
-        `To continue with the shorter logs instead, add ${missing.join(' ')}.`,
+        `To continue with the shorter logs instead, add ${flagsText(missing)}.`,
     );
   const saving = adviseSavingFirst(plan);
   if (saving !== undefined)
     refuseByDecision(
       plan,
       'E_CONSENT_MISSING',
-      (missing) => `${capital(saving)}. If that is impossible, accept the loss with ${missing.join(' ')}.`,
+      (missing) => `${capital(saving)}. If that is impossible, accept the loss with ${flagsText(missing)}.`,
     );
   refuseByDecision(plan);
 }

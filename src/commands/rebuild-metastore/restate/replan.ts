@@ -1,3 +1,4 @@
+import { flagsText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent, listSubjects, missingFlags } from '../../../core/consent.ts';
 import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
@@ -98,7 +99,7 @@ export function readConsent(plan: RegistersPlan): RegistersConsent {
 function worsened(reviewed: RegistersPlan, now: RegistersPlan): string[] {
   const { store } = reviewed;
   const missing = missingFlags(now);
-  const refusals = missing.length > 0 ? [`it now needs ${missing.join(' ')}`] : now.problems;
+  const refusals = missing.length > 0 ? [`it now needs ${flagsText(missing)}`] : now.problems;
   return listOf(
     now.cluster.id !== reviewed.cluster.id && `this is cluster ${now.cluster.id}, not ${reviewed.cluster.id}`,
     now.store.state !== store.state && `the metadata store ${STORE[now.store.state]} now`,

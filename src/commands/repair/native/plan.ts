@@ -1,4 +1,4 @@
-import { nextCommand } from '../../../core/commandLine.ts';
+import { nextCommand, shellText } from '../../../core/commandLine.ts';
 import { grouped, sumBy } from '../../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { inflect, logsText, names, plural, truncateLines } from '../../../core/text.ts';
@@ -30,7 +30,7 @@ function silentText({ left, replace }: RepairPlan): string[] {
   if (silent.every((id) => replace.includes(id))) return [];
   return [
     `  If ${names(silent)} ${inflect(silent.length, 'does', 'do')} not return soon, ` +
-      `run \`vlog-dr repair --replace ${silent.join(',')}\` to recreate the copies that ` +
+      `run \`vlog-dr repair --replace ${shellText([silent.join(',')])}\` to recreate the copies that ` +
       `${inflect(silent.length, 'it', 'they')} held on other servers.`,
   ];
 }

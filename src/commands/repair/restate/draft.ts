@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { type Frozen, serverIdSchema } from '../../../core/codec/common.ts';
+import { shellText } from '../../../core/commandLine.ts';
 import { type Consents, expandAll, planConsents } from '../../../core/consent.ts';
 import {
   type CopiesState,
@@ -278,6 +279,6 @@ function describeUnrepairable(loglets: readonly string[], snapshots: CopiesState
 function describeFailedStorage({ name }: ClusterNode): string {
   return (
     `${name} has stopped storing records after a write error. ` +
-    `Fix its disk and add \`--restart ${name}\`, or give it up with \`--remove ${name}\`.`
+    `Fix its disk and add \`--restart ${shellText([name])}\`, or give it up with \`--remove ${shellText([name])}\`.`
   );
 }

@@ -1,3 +1,4 @@
+import { shellText } from '../../../core/commandLine.ts';
 import {
   type CopiesState,
   listIncompleteLogs,
@@ -115,9 +116,9 @@ export function planNodeChanges(state: CopiesState, request: NodeRequest): NodeC
 function objectToReturn({ directories, cluster }: CopiesState, node: ClusterNode): string | undefined {
   const { name, storageState } = node;
   if (storageState === 'disabled')
-    return `${name} was given up, and its records may since have been replaced. Use \`--rejoin ${name}\`.`;
+    return `${name} was given up, and its records may since have been replaced. Use \`--rejoin ${shellText([name])}\`.`;
   if (storageState !== 'data-loss')
-    return `${name} is not marked as having lost its data. To start it, use \`--restart ${name}\`.`;
+    return `${name} is not marked as having lost its data. To start it, use \`--restart ${shellText([name])}\`.`;
   return objectToReadmission(node, directories?.get(name) ?? 'it was not read.', BigInt(cluster.id));
 }
 
@@ -134,7 +135,8 @@ export function objectToLoss(state: CopiesState, lost: readonly ClusterNode[]): 
   const atRisk = isNewLoss ? listLogsAtRisk(withoutNodes(state, lost)) : [];
   const alive = [
     ...reachable.map(
-      ({ name }) => `${name} is running: stop it first, or move its copies away with \`--remove ${name}\`.`,
+      ({ name }) =>
+        `${name} is running: stop it first, or move its copies away with \`--remove ${shellText([name])}\`.`,
     ),
     ...objectToGivingUp(lost, signsOfLife),
   ];
@@ -159,8 +161,8 @@ function findUnrecoverablePartitions(state: CopiesState): string | false {
 }
 
 function describeBarredStart({ name, storageState }: ClusterNode): string {
-  const advice = `Restate will not start ${name} under its old id. Use \`--rejoin ${name}\``;
+  const advice = `Restate will not start ${name} under its old id. Use \`--rejoin ${shellText([name])}\``;
   return storageState === 'data-loss'
-    ? `${advice}, or \`--readmit ${name}\` if it still has its data.`
+    ? `${advice}, or \`--readmit ${shellText([name])}\` if it still has its data.`
     : `${advice}.`;
 }

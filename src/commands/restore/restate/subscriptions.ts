@@ -4,6 +4,7 @@ import { type Cli, confirmApply } from '../../../cli/app.ts';
 import type { Options } from '../../../cli/options.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
+import { flagsText } from '../../../core/commandLine.ts';
 import { encodeConsent } from '../../../core/consent.ts';
 import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
@@ -100,7 +101,7 @@ function assertRewound(subscriptions: readonly PausedSubscription[]): void {
   if (needs.length === 0) return;
   throw refusal('E_CONSENT_MISSING', {
     message: found.map(({ problem, groups }) => `${problem}: ${groups.join(', ')}.`).join(' '),
-    hint: `${found.map(({ remedy }) => `${remedy}.`).join(' ')} To accept that, add ${needs.join(' ')}.`,
+    hint: `${found.map(({ remedy }) => `${remedy}.`).join(' ')} To accept that, add ${flagsText(needs)}.`,
     context: { needs },
   });
 }

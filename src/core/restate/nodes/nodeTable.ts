@@ -1,3 +1,4 @@
+import { shellText } from '../../commandLine.ts';
 import { omitUndefined } from '../../compare.ts';
 import type { NodeIdent, OfflineMarker } from '../evidence.ts';
 import type { FoundSet } from '../sets.ts';
@@ -63,7 +64,7 @@ function unknownNode({ address, name, ident }: ObservedNode): Problem {
   return missingFact(
     `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. ` +
       'Give `--from-data-dir` for a stopped node, `dataDir` in the configuration, ' +
-      `or \`--node ${name ?? 'NAME'}=ID\`.`,
+      `or \`--node ${shellText([name ?? 'NAME'])}=ID\`.`,
     name === undefined
       ? undefined
       : { flag: '--node', subject: name, question: `What was the node id of ${name}, such as 2 for N2?` },

@@ -1,3 +1,4 @@
+import { shellText } from '../../commandLine.ts';
 import type { OfflineMarker } from '../evidence.ts';
 import { type ClusterNode, toServerId } from '../values.ts';
 
@@ -25,12 +26,12 @@ export function objectToReadmission(
     return (
       `The directory of ${name} cannot be checked: ${marker} Run this command on the host of ${name}, ` +
       'or set `processControl.automatic`. If you are sure that it is the directory that the node last ran with, ' +
-      `run \`restatectl nodes set-storage-state --nodes ${own} --storage-state read-write --force\`, ` +
+      `run \`restatectl nodes set-storage-state --nodes ${shellText([own])} --storage-state read-write --force\`, ` +
       'and start the node.'
     );
   if (isLogStoreOf(marker, id, fingerprint)) return undefined;
   return (
     `The directory of ${name} does not hold the log-store of ${own} of this cluster. ` +
-    `Put the node's own data back, or give it up with \`--rejoin ${name}\`.`
+    `Put the node's own data back, or give it up with \`--rejoin ${shellText([name])}\`.`
   );
 }

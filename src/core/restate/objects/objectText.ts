@@ -1,9 +1,8 @@
+import { UNPRINTABLE } from '../../printable.ts';
 import { type ObjectId, toObjectId } from './objectState.ts';
 
 /** Prints the names that an application's users have chosen so that they cannot act on a terminal, and reads them back. */
 
-/** Control characters, line separators, and the marks that change the direction of text. */
-const UNPRINTABLE = /[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu;
 const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 export function escapeText(text: string): string {

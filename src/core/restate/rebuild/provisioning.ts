@@ -1,4 +1,5 @@
 import { canonicalJson } from '../../canonical.ts';
+import { shellText } from '../../commandLine.ts';
 import { newestCopy, newestTable } from '../sets.ts';
 import { contradiction, NODES, type PartitionTable, type Problem } from '../values.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
@@ -62,7 +63,7 @@ export function findContradictedFlags(evidence: SetEvidence, logs: readonly Rebu
   const sorted = (names: readonly string[]): string => canonicalJson([...names].sort());
   if (features && nodes?.nodes && sorted(features) !== sorted(nodes.nodes.features))
     messages.push(
-      `--features ${formatFeatures(features)} contradicts ${nodes.name}, ` +
+      `--features ${shellText([formatFeatures(features)])} contradicts ${nodes.name}, ` +
         `which has ${formatFeatures(nodes.nodes.features)}. Leave the flag out.`,
     );
   const offered = evidence.defaultFeatures ?? [IDEMPOTENT_SHARDING];
@@ -76,10 +77,12 @@ export function findContradictedFlags(evidence: SetEvidence, logs: readonly Rebu
     const seen = countPartitions(evidence, logs);
     if (known !== undefined && known !== partitions)
       messages.push(
-        `--partitions ${partitions} contradicts ${table?.name}, which has ${known}. Leave the flag out.`,
+        `--partitions ${shellText([String(partitions)])} contradicts ${table?.name}, which has ${known}. Leave the flag out.`,
       );
     if (known === undefined && partitions < seen)
-      messages.push(`--partitions ${partitions} is too low: the nodes hold data of partition ${seen - 1}.`);
+      messages.push(
+        `--partitions ${shellText([String(partitions)])} is too low: the nodes hold data of partition ${seen - 1}.`,
+      );
   }
   return messages.map(contradiction);
 }

@@ -1,6 +1,6 @@
 import type { V1Container, V1Pod, V1StatefulSet } from '@kubernetes/client-node';
 import type { KubernetesTarget } from '../../../config/config.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil, retry } from '../../../system/retry.ts';
@@ -125,7 +125,7 @@ export class KubernetesDriver implements HostDriver {
     const command = [...pods.kubectl(this.#context.target), 'patch', 'pod', pods.podName(server)];
     return (
       'Its pod stays Terminating until a run starts it, or until you run: ' +
-      `${shellText([...command, '-p', pods.RELEASE_PATCH])}`
+      `${scriptText([...command, '-p', pods.RELEASE_PATCH])}`
     );
   }
 

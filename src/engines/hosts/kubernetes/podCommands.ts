@@ -1,5 +1,5 @@
 import type { KubernetesControl } from '../../../config/config.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import type { HostedServer } from '../driver.ts';
 import { HELPER_SECONDS, HOLD_PATCH, kubectl, podName, RELEASE_PATCH } from './pods.ts';
 
@@ -21,7 +21,7 @@ export interface PodCommands {
 export function podCommands(control: KubernetesControl, server: HostedServer): PodCommands {
   const pod = podName(server);
   const helper = `${pod}-volume`;
-  const command = (...words: string[]): string => shellText([...kubectl(control), ...words]);
+  const command = (...words: string[]): string => scriptText([...kubectl(control), ...words]);
   const read = (template: string): string =>
     `"$(${command('get', 'pod', pod, '-o', `jsonpath=${template}`)})"`;
   return {
@@ -53,7 +53,7 @@ export function podCommands(control: KubernetesControl, server: HostedServer): P
     runInHelper: (script, inputFile) =>
       inputFile === undefined
         ? command('exec', helper, '--', 'sh', '-c', script)
-        : `${command('exec', '-i', helper, '--', 'sh', '-c', script)} < ${shellText([inputFile])}`,
+        : `${command('exec', '-i', helper, '--', 'sh', '-c', script)} < ${scriptText([inputFile])}`,
     deleteHelper: command('delete', 'pod', helper, '--now'),
   };
 }

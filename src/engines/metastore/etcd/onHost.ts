@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
 import { parse } from 'yaml';
 import type { EtcdMemberConfig } from '../../../config/config.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { Invocation, Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
@@ -50,7 +50,7 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
 function findData({ programDir = '/usr/local/bin' }: Partial<MemberLayout>): string[] {
   const status = 'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot status "$copy" 2>/dev/null';
   return [
-    `PATH=$PATH:${shellText([programDir])}`,
+    `PATH=$PATH:${scriptText([programDir])}`,
     'file=$data/member/snap/db',
     `if [ ! -s "$file" ]; then file=$(find "\${logs:-$data/member/wal}" -name "*.wal" -size +1 2>/dev/null | head -n 1)`,
     `elif [ "$(stat -c %s "$file")" -le ${MAX_UNUSED_BYTES} ] && copy=$(mktemp); then cp "$file" "$copy"`,

@@ -1,5 +1,5 @@
 import type { MemberConfig } from '../../../config/members.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import type { MemberHosts } from '../hosts/memberHosts.ts';
 import type { NewData } from '../hosts/product.ts';
 import type { Run } from '../workDir.ts';
@@ -42,9 +42,9 @@ export class RemoteControl implements MemberControl {
       input: { path: file, instruction, copiedTo: 'recovered.db' },
       check: ({ isLogDirUnknown }) => (isLogDirUnknown ? [REQUIRE_OWN_LOG] : []),
       prepare: ({ programDir = '/usr/local/bin' }) => [
-        `PATH=$PATH:${shellText([programDir])}`,
+        `PATH=$PATH:${scriptText([programDir])}`,
         'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore $input --data-dir $new/restored ' +
-          shellText(flags),
+          scriptText(flags),
         'mv $new/restored/member $new',
       ],
     });

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { createGunzip } from 'node:zlib';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { DrError, NOTHING_CHANGED, PortError } from '../../../core/errors.ts';
 import { makeDirectory, openNewFile, publish } from '../../../system/durableFile.ts';
 import type { MemberDriver } from '../../hosts/driver.ts';
@@ -45,7 +45,7 @@ export async function fetchData(
 
 /** Each file follows a line with its size. Logs are mostly preallocated zeros, which gzip removes. */
 function sendScript(files: readonly DataFile[]): string {
-  return `set -- ${shellText(files.map(({ path }) => path))}
+  return `set -- ${scriptText(files.map(({ path }) => path))}
 {
   before=$(stat -c '%s %y' "$1")
   for file; do size=$(stat -Lc %s "$file") && echo "$size" && head -c "$size" "$file" || exit; done

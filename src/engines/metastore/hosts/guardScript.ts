@@ -1,4 +1,4 @@
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Expectation } from '../admin.ts';
 import { type Installation, startScript } from './installScript.ts';
@@ -32,7 +32,7 @@ export function guardScript(guard: Guard): string {
 }
 
 function checkOldData({ name, expected: { oldData, digests }, isPasted }: Guard): string[] {
-  const member = shellText([name]);
+  const member = scriptText([name]);
   if (oldData === 'expendable') return [];
   if (oldData === 'copied')
     return [`[ -n "$file" ] || fail ${member} "keeps its data elsewhere than in $data; set its dataDir"`];

@@ -1,5 +1,5 @@
 import { posix } from 'node:path';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { HostedServer, MemberDriver, Service } from '../../hosts/driver.ts';
 import { assignDirectories, guessOwner } from './installScript.ts';
@@ -38,7 +38,7 @@ export async function inspectHost<Member>(
     throw new PortError('outcomeUnknown', { subject: 'sh', message: 'the script did not run to its end' });
   };
   const layout = await product.readLayout(member, service, async (path) => {
-    const file = shellText([path]);
+    const file = scriptText([path]);
     const output = await run(`[ ! -e ${file} ] || { text=$(base64 <${file}) || exit; echo text $text; }`);
     const [, encoded] = /^text ?(.*)$/m.exec(output) ?? [];
     return encoded === undefined ? undefined : Buffer.from(encoded, 'base64').toString();
@@ -78,11 +78,11 @@ function probeScript<Member>(product: MemberProduct<Member>, layout: MemberLayou
   const { user, programDir } = layout;
   const guessed = guessOwner('""', product.account);
   const stated =
-    user !== undefined && /^\d+$/.test(user) ? user : `$(id -u ${shellText([user ?? ''])} 2>/dev/null)`;
+    user !== undefined && /^\d+$/.test(user) ? user : `$(id -u ${scriptText([user ?? ''])} 2>/dev/null)`;
   const program = programDir && product.versionProgram && posix.join(programDir, product.versionProgram);
   return `fail() { echo "$*" >&2; exit 1; }
 ${assignDirectories(layout).join('; ')}
-PATH=$PATH:${shellText([programDir ?? '/usr/local/bin'])}
+PATH=$PATH:${scriptText([programDir ?? '/usr/local/bin'])}
 for tool in ${TOOLS}; do command -v $tool >/dev/null || fail "$tool is not installed"; done
 ${product.toolChecks.join('\n')}
 for dir in \${logs:+"$logs"} "$data"; do
@@ -92,7 +92,7 @@ for dir in \${logs:+"$logs"} "$data"; do
   echo "dir $(pwd -P)$rest"
 done
 echo "free $(df -Pk . 2>/dev/null | tail -n 1 | tr -s ' ' | cut -d' ' -f4)"
-${program ? `echo "version $(${shellText([program])} --version 2>/dev/null | head -n 1)"` : ''}
+${program ? `echo "version $(${scriptText([program])} --version 2>/dev/null | head -n 1)"` : ''}
 owner=${stated}
 [ -n "$owner" ] || owner=${guessed}
 echo "owner $owner"; echo "name $(id -nu "$owner" 2>/dev/null)"; echo "uid $(id -u)"

@@ -1,5 +1,5 @@
 import { stat } from 'node:fs/promises';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { digestFile } from './digests.ts';
 import type { MemberLayout, MemberProduct, NewData } from './product.ts';
 
@@ -30,7 +30,7 @@ export interface Installation {
 export async function installScript(installation: Installation): Promise<string> {
   const { product, name, data, layout, owner } = installation;
   const { stateDir: state, logPattern } = product;
-  const [member, marker] = [shellText([name]), `${state}/recovered-$run`];
+  const [member, marker] = [scriptText([name]), `${state}/recovered-$run`];
   return [
     startScript(installation),
     'umask 022',
@@ -69,7 +69,7 @@ export function startScript({ product, name, runId, directories }: Installation)
     'fail() { echo "$*" >&2; exit 1; }',
     ...directories,
     `marker=$data/${product.stateDir}/recovered-$run`,
-    `[ ! -e "$marker" ] || grep -qxF ${shellText([name])} "$marker" || fail "this is the host of $(cat "$marker")"`,
+    `[ ! -e "$marker" ] || grep -qxF ${scriptText([name])} "$marker" || fail "this is the host of $(cat "$marker")"`,
   ].join('; ');
 }
 
@@ -92,7 +92,7 @@ export function assignDirectories({
   dataDir,
   logDir = '',
 }: Pick<MemberLayout, 'dataDir' | 'logDir'>): string[] {
-  return [`data=${shellText([dataDir])}`, `logs=${logDir && shellText([logDir])}`];
+  return [`data=${scriptText([dataDir])}`, `logs=${logDir && scriptText([logDir])}`];
 }
 
 /**

@@ -1,5 +1,5 @@
 import type { DockerControl, KubernetesControl, SystemdControl } from '../../../config/config.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Reporter } from '../../../system/ports.ts';
@@ -162,10 +162,10 @@ function withSystemd(
 ): string[] {
   const { input } = installation.data;
   const unit = unitCommand(control, server);
-  const install = shellText(['sh', '-ec', script]) + (input === undefined ? '' : ` <${input.copiedTo}`);
+  const install = scriptText(['sh', '-ec', script]) + (input === undefined ? '' : ` <${input.copiedTo}`);
   // A service that has failed repeatedly cannot be started until it is reset.
   const start = `{ ${unit('start', '--no-block')} || { ${unit('reset-failed')} && ${unit('start', '--no-block')}; }; }`;
-  const guard = shellText(['sh', '-ec', guardScript(installation)]);
+  const guard = scriptText(['sh', '-ec', guardScript(installation)]);
   const commands = [guard, unit('stop'), install, unit('enable'), start].join(' && ');
   return input === undefined ? [commands] : [`# First, ${input.instruction}.`, commands];
 }
@@ -173,7 +173,7 @@ function withSystemd(
 function withDocker(control: DockerControl, server: HostedServer, script: string, guard: Guard): string[] {
   const { input } = guard.data;
   const file = input?.copiedTo ?? '/dev/null';
-  const container = shellText([containerName(server)]);
+  const container = scriptText([containerName(server)]);
   const inspect = (template: string): string => `docker container inspect -f '${template}' ${container}`;
   // The other variables may hold secrets, which must not appear in a command line.
   const paths = `${inspect('{{range .Config.Env}}{{println .}}{{end}}')} | grep -E '^[A-Z_]*_(DIR|FILE)='`;
@@ -183,10 +183,10 @@ function withDocker(control: DockerControl, server: HostedServer, script: string
   ];
   const check = `set -e; command_line=$1; SET_ASIDE=$2; ${guardScript({ ...guard, checks })}`;
   const commands = [
-    `${shellText(['helper', check])} "$(${paths}; ${inspect('{{join .Args " "}}')})" "$SET_ASIDE" ` +
+    `${scriptText(['helper', check])} "$(${paths}; ${inspect('{{join .Args " "}}')})" "$SET_ASIDE" ` +
       `"$(${inspect('{{.HostConfig.AutoRemove}}')})" <${file}`,
     `docker stop -t 0 ${container}`,
-    `${shellText(['helper', `set -e; ${script}`])} <${file}`,
+    `${scriptText(['helper', `set -e; ${script}`])} <${file}`,
     `docker start ${container}`,
   ];
   const line = `(${defineHelper(control, server)}; ${commands.join(' && ')})`;
@@ -209,5 +209,5 @@ function withKubernetes(
     pod.runInHelper(`set -e; ${script}`, guard.data.input?.path),
     pod.start,
   ];
-  return [`(${shellText(['trap', pod.deleteHelper, 'EXIT'])}; ${commands.join(' && ')})`];
+  return [`(${scriptText(['trap', pod.deleteHelper, 'EXIT'])}; ${commands.join(' && ')})`];
 }

@@ -1,6 +1,6 @@
 import { posix } from 'node:path';
 import type { ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Service } from '../../hosts/driver.ts';
@@ -36,11 +36,11 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
   }),
   assumeLayout: ({ dataDir, dataLogDir, myid }) => omitUndefined({ dataDir, logDir: dataLogDir, myid }),
   findDirectories: ({ dataDir, dataLogDir, configFile = USUAL_CONFIG_FILE }) => [
-    `config=${shellText([configFile])}`,
+    `config=${scriptText([configFile])}`,
     'setting() { [ -r "$config" ] || fail "cannot read $config; set the configFile of this member"; ' +
       'sed -n "s/^ *$1 *= *\\([^[:space:]]*\\).*/\\1/p" "$config" | tail -n 1; }',
-    dataDir === undefined ? 'data=$(setting dataDir)' : `data=${shellText([dataDir])}`,
-    dataLogDir === undefined ? 'logs=$(setting dataLogDir)' : `logs=${shellText([dataLogDir])}`,
+    dataDir === undefined ? 'data=$(setting dataDir)' : `data=${scriptText([dataDir])}`,
+    dataLogDir === undefined ? 'logs=$(setting dataLogDir)' : `logs=${scriptText([dataLogDir])}`,
   ],
   readLayout,
   chooseFiles,

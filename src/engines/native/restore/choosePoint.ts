@@ -1,4 +1,5 @@
 import { positionsIn } from '../../../core/archive.ts';
+import { shellText } from '../../../core/commandLine.ts';
 import { type DrError, refusal } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { formatTime, LATEST, parseSelector, type Selector } from '../../../core/moment.ts';
@@ -221,7 +222,7 @@ function findLaterEntries(
     hint:
       `To keep these entries, set \`cluster.id\` to ${history}, start the MetaStore and the LogServers on empty ` +
       'directories with that id, and run `vlog-dr playbook run restore-in-place`. ' +
-      `To leave them behind, run \`vlog-dr restore --to ${toSelector(cut)}\`.`,
+      `To leave them behind, run \`vlog-dr restore --to ${shellText([toSelector(cut)])}\`.`,
     context: { point: cut.id, successor: history },
   });
 }

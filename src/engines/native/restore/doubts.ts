@@ -1,3 +1,4 @@
+import { shellText } from '../../../core/commandLine.ts';
 import { grouped, sumBy } from '../../../core/compare.ts';
 import type { ClusterId } from '../../../core/ids.ts';
 import { formatTime } from '../../../core/moment.ts';
@@ -78,7 +79,8 @@ export async function findDoubts(
     (one) => one.from <= at && (cut === undefined || mayBeBetter(one, cut, restoredFrom.get(one.clusterId))),
   );
   const wayOut =
-    cut && `To restore the earlier moment, name it with \`--to ${toSelector(cut)}\`, or add --accept-loss.`;
+    cut &&
+    `To restore the earlier moment, name it with \`--to ${shellText([toSelector(cut)])}\`, or add --accept-loss.`;
   return [...grouped(better, ({ cause }) => cause).values()].flatMap(([first]) =>
     first === undefined ? [] : listOf(describeCause(first), wayOut).join(' '),
   );

@@ -1,3 +1,4 @@
+import { shellText } from '../../../core/commandLine.ts';
 import { attempt, DrError, isPortError, refusal } from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import type { NodeEvidence } from '../../../core/restate/evidence.ts';
@@ -162,12 +163,13 @@ async function release({ cluster, clock }: RunningCluster, log: Replication): Pr
 
 function notReleased(log: Replication, cause: Error): DrError {
   const copies = Object.entries(log).map(([scope, count]) => `${scope}: ${count}`);
+  const replication = `{${copies.join(', ')}}`;
   return new DrError('E_METASTORE_UNAVAILABLE', {
     message:
-      `Could not reset the log replication to {${copies.join(', ')}} (${cause.message}). ` +
+      `Could not reset the log replication to ${replication} (${cause.message}). ` +
       'Sealed logs accept no records until it is reset.',
     hint:
-      `Run \`restatectl config set --log-replication "{${copies.join(', ')}}"\`, ` +
+      `Run \`restatectl config set --log-replication ${shellText([replication])}\`, ` +
       'or `vlog-dr restore-point release`.',
     cause,
   });

@@ -1,3 +1,4 @@
+import { shellText } from '../../../core/commandLine.ts';
 import { DrError, ignoreDrError, ignorePortError, refusal, usageError } from '../../../core/errors.ts';
 import type { LogId, ServerId } from '../../../core/ids.ts';
 import type { NodeEvidence, OfflineMarker, StoreKind } from '../../../core/restate/evidence.ts';
@@ -68,7 +69,7 @@ export async function observeForRestore(
   const known = set.nodes.nodes.flatMap(({ id, name }) => [name, toServerId(id)]);
   const [unknown] = lost.filter((name) => !known.includes(name));
   if (unknown !== undefined)
-    throw usageError(`--lost ${unknown}: the cluster had no such node at the restore point.`);
+    throw usageError(`--lost ${shellText([unknown])}: the cluster had no such node at the restore point.`);
   const observed = await cluster.observe();
   const nodes = await Promise.all(
     set.nodes.nodes.map(async (node) => {
@@ -187,7 +188,7 @@ async function checkOnNodes(context: RestateContext, found: FoundPoint): Promise
     return {
       problems: [],
       unchecked:
-        `No node is serving, so no log was read. \`vlog-dr restore --to ${point.id} --apply\` ` +
+        `No node is serving, so no log was read. \`vlog-dr restore --to ${shellText([point.id])} --apply\` ` +
         'checks the copies of the volumes before it writes anything.',
     };
   const held = await askForCopies(context.cluster, { point, copies, logs });
@@ -240,7 +241,7 @@ export async function checkCopies(
         'No register was written; the nodes are waiting, and their logs are unchanged.',
       hint:
         'Check the output of the node. ' +
-        `If its volume copy cannot be used, plan again with \`--lost ${names[0]}\`.`,
+        `If its volume copy cannot be used, plan again with \`--lost ${shellText(names.slice(0, 1))}\`.`,
     });
   const lacking = lackingText(logs);
   if (lacking.length === 0) return logs;

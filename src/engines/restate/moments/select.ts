@@ -1,3 +1,4 @@
+import { shellText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { type DrError, ignoreDrError, refusal } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
@@ -92,7 +93,7 @@ async function selectPoint(
       message: `The repository does not hold the data of restore point ${point.id}.`,
       hint:
         'Restore it onto copies of the nodes’ volumes: ' +
-        `\`vlog-dr restore --to ${point.id} --from volumes\`.`,
+        `\`vlog-dr restore --to ${shellText([point.id])} --from volumes\`.`,
     });
   try {
     const named = { id: point.id, ...omitUndefined({ name: point.name }) };
@@ -262,7 +263,7 @@ function notRestorable(
   const advice =
     latest === undefined
       ? '`vlog-dr backups list` and `vlog-dr restore-point list` show what the repository holds.'
-      : `${run} \`vlog-dr restore --to ${formatTime(latest)}\`.`;
+      : `${run} \`vlog-dr restore --to ${shellText([formatTime(latest)])}\`.`;
   return refusal('E_NOT_RESTORABLE', {
     message: `${title} cannot be restored. ${reasons.join(' ')} ${alternative}`,
     hint: mayBeStale ? `${STALE_KEYS} ${advice}` : advice,

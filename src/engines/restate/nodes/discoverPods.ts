@@ -2,6 +2,7 @@ import { posix } from 'node:path';
 import type { V1Container, V1Pod, V1StatefulSet } from '@kubernetes/client-node';
 import type { KubernetesTarget } from '../../../config/config.ts';
 import { hostName, normalAddress } from '../../../config/restateAddresses.ts';
+import { shellText } from '../../../core/commandLine.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
 import type { Reporter, Runtime } from '../../../system/ports.ts';
 import { KubernetesApi } from '../../hosts/kubernetes/api.ts';
@@ -72,7 +73,7 @@ async function listMembers(
     if (!isPortError(cause)) throw cause;
     throw new DrError(cause.failure === 'denied' ? 'E_CONFIG' : 'E_UNREACHABLE', {
       message: `Cannot read namespace ${namespace}: ${cause.message}. No file was written.`,
-      hint: `Check that \`kubectl -n ${namespace} get statefulsets,pods\` works with the same context.`,
+      hint: `Check that \`kubectl -n ${shellText([namespace])} get statefulsets,pods\` works with the same context.`,
       cause,
     });
   });

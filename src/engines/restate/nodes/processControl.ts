@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ProcessControl } from '../../../config/config.ts';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import { commandsFor, type HostCommands } from '../../hosts/printedCommands.ts';
@@ -58,12 +58,12 @@ export class OperatorNodeControl implements NodeControl {
   async setPartitionsAside(node: NodeLocation, runId: string): Promise<void> {
     const loop = movePartitions({ runId, newData: 'leave' });
     // Use `sh`, which keeps a pattern that matches nothing. zsh would fail on it.
-    this.#setAside(node, shellText(['sh', '-c', loop]), 'its partition state');
+    this.#setAside(node, scriptText(['sh', '-c', loop]), 'its partition state');
   }
 
   async setDataAside(node: NodeLocation, runId: string): Promise<void> {
     const script = moveAllData({ runId, newData: 'leave' });
-    this.#setAside(node, shellText(['sh', '-c', script]), 'all its old data');
+    this.#setAside(node, scriptText(['sh', '-c', script]), 'all its old data');
   }
 
   async start(node: NodeLocation): Promise<void> {
@@ -91,7 +91,7 @@ export class OperatorNodeControl implements NodeControl {
     const own = ownDirectory(dataDir, node.name);
     this.#report(node, ({ offline }) => [
       `# while the node is stopped, move ${what} aside:`,
-      ...offline(`(cd ${shellText([own])} && ${script})`),
+      ...offline(`(cd ${scriptText([own])} && ${script})`),
     ]);
     return own;
   }

@@ -1,7 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, posix } from 'node:path';
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { PortError, refusal } from '../../../core/errors.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
 import { makeDirectory, replaceFile } from '../../../system/durableFile.ts';
@@ -43,8 +43,8 @@ async function runIn(
   runId = '',
 ): Promise<string> {
   // The prefix keeps a leading dash from being read as an option.
-  const path = (text: string) => shellText([posix.isAbsolute(text) ? text : `./${text}`]);
-  const variables = `given=${path(dataDir)} own=${path(ownDirectory(dataDir, name))} run=${shellText([runId])}`;
+  const path = (text: string) => scriptText([posix.isAbsolute(text) ? text : `./${text}`]);
+  const variables = `given=${path(dataDir)} own=${path(ownDirectory(dataDir, name))} run=${scriptText([runId])}`;
   const output = await run(`set -e; ${variables}${FUNCTIONS}\n${body}\necho '${DONE}'`);
   if (output.trimEnd().endsWith(DONE)) return output;
   throw new PortError('outcomeUnknown', { subject: 'sh', message: 'the script did not run to its end' });

@@ -1,4 +1,4 @@
-import { shellText } from '../../../core/commandLine.ts';
+import { scriptText } from '../../../core/commandLine.ts';
 import { LOG_STORE, METADATA_DIRECTORY, PARTITION_STORE_PATTERNS } from './dataLayout.ts';
 
 /**
@@ -40,10 +40,10 @@ export function movePartitions(move: Move): string {
 
 /** Moves everything into `data.RUN.old`. An interrupted move continues where it stopped. */
 export function moveAllData({ runId, newData }: Move): string {
-  const aside = shellText([`data.${runId}.old`]);
+  const aside = scriptText([`data.${runId}.old`]);
   if (newData === 'move') return moveAllInto(aside, runId);
   // The directory gets its final name last, so that name shows that the move is complete.
-  const partial = shellText([`data.${runId}.partial.old`]);
+  const partial = scriptText([`data.${runId}.partial.old`]);
   return [
     `[ ! -e ${aside} ] || exit 0`,
     moveAllInto(partial, runId),
@@ -57,7 +57,7 @@ function moveAllInto(directory: string, runId: string): string {
     '[ -e "$d" ] || [ -L "$d" ] || continue; ' +
     `if [ -e ${directory}/"$d" ]; then ${renameInPlace}; ` +
     `else mkdir -p ${directory} && mv "./$d" ${directory}/; fi`;
-  return [`run=${shellText([runId])}`, SET_WAL_ASIDE, forEachEntry('* .[!.]*', moveEntry)].join('; ');
+  return [`run=${scriptText([runId])}`, SET_WAL_ASIDE, forEachEntry('* .[!.]*', moveEntry)].join('; ');
 }
 
 /** Runs `command` with each match in `$d`, except those that are already set aside. Exits if it fails. */
@@ -67,7 +67,7 @@ function forEachEntry(patterns: string, command: string): string {
 
 /** Renames `path`, which is a shell word, to `PATH.RUN.old`. Further moves use `PATH.RUN.2.old`, and so on. */
 function renameToOld(path: string, { runId, newData }: Move): string {
-  const stem = `${path}.${shellText([runId])}`;
+  const stem = `${path}.${scriptText([runId])}`;
   if (newData === 'leave') return `[ ! -e ${path} ] || [ -e ${stem}.old ] || mv ${path} ${stem}.old`;
   const findFreeName = `old=${stem}.old; n=1; while [ -e "$old" ]; do n=$((n + 1)); old=${stem}.$n.old; done`;
   return `${findFreeName}; [ ! -e ${path} ] || mv ${path} "$old"`;

@@ -1,4 +1,5 @@
 import type { Output } from '../../../../cli/app.ts';
+import { shellText } from '../../../../core/commandLine.ts';
 import { decodeLogStep } from '../../../../core/logSteps.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { describeIncomplete } from '../../../../core/native/incompleteMoment.ts';
@@ -104,7 +105,7 @@ export function unheardText({ unheard }: RestorePointPlan): string | undefined {
 
 function newerText({ newer, decision }: RestorePointPlan): string | undefined {
   if (newer === undefined || decision === 'nothing to do') return undefined;
-  return `NEWER: ${describeIncomplete(newer)} To restore that moment instead, add \`--accept-loss ${newer.incomplete.join(',')}\`.`;
+  return `NEWER: ${describeIncomplete(newer)} To restore that moment instead, add \`--accept-loss ${shellText([newer.incomplete.join(',')])}\`.`;
 }
 
 export function doubtText({ doubts }: Pick<RestorePointPlan, 'doubts'>): string | undefined {

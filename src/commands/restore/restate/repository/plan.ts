@@ -1,5 +1,5 @@
 import { sameCommand } from '../../../../cli/typed.ts';
-import { nextCommand } from '../../../../core/commandLine.ts';
+import { flagsText, nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
 import { encodeConsent, listSubjects, missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
@@ -55,7 +55,7 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
       plan,
       plan.needs.length > plan.given.length ? 'E_CONSENT_MISSING' : 'E_NOT_RESTORABLE',
       (missing) => {
-        const flags = missing.join(' ');
+        const flags = flagsText(missing);
         if (missing.some((flag) => flag !== ACCEPT_UNPROVEN))
           return `Remove the cause and plan again, or accept the risk with ${flags}.`;
         const advice =

@@ -1,5 +1,5 @@
 import { sameCommand } from '../../../../cli/typed.ts';
-import { nextCommand } from '../../../../core/commandLine.ts';
+import { flagsText, nextCommand } from '../../../../core/commandLine.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
@@ -118,7 +118,7 @@ export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<Res
         'E_CONSENT_MISSING',
         (missing) =>
           'Add --skip-changed to restore only the other objects, ' +
-          `or accept the loss with ${missing.join(' ')}.`,
+          `or accept the loss with ${flagsText(missing)}.`,
       );
     },
     apply: async (plan, deps) => {

@@ -1,6 +1,7 @@
 import type { Output } from '../../../../cli/app.ts';
 import { formatDifferences, formatLongTable } from '../../../../cli/valueText.ts';
 import type { NextCommand } from '../../../../core/commandLine.ts';
+import { flagsText } from '../../../../core/commandLine.ts';
 import { grouped } from '../../../../core/compare.ts';
 import { missingFlags } from '../../../../core/consent.ts';
 import { formatTime } from '../../../../core/moment.ts';
@@ -70,7 +71,7 @@ export function restoreStateText(
         'the effects of the undone calls on other objects and systems. Each object is restored on its own.',
     ...plan.problems.map((problem) => `ATTENTION: ${problem}`),
     missing.length > 0 &&
-      `Requires: ${missing.join(' ')}, or --skip-changed to leave these objects as they are.`,
+      `Requires: ${flagsText(missing)}, or --skip-changed to leave these objects as they are.`,
     ...actionsText(plan),
     plan.decision === 'nothing to do' && 'There is nothing to restore.',
   ).join('\n');

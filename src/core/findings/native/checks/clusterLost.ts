@@ -1,4 +1,4 @@
-import { nextCommand } from '../../../commandLine.ts';
+import { nextCommand, shellText } from '../../../commandLine.ts';
 import type { DrError } from '../../../errors.ts';
 import { isRunningUnseen } from '../../../evidence.ts';
 import type { LogId, ServerId } from '../../../ids.ts';
@@ -137,7 +137,7 @@ export function reportLossWithNewLogs(
     `No server holds an entry of the backed-up ${logsText(lost)}: all disks were replaced, and ` +
     `${logsText(created)} ${inflect(created.length, 'was', 'were')} created afterwards.`;
   const startOver =
-    `stop what creates logs, save the new entries with \`vlog-dr log read ${created[0]}\`${created.length > 1 ? ' and likewise for the other new logs' : ''}, ` +
+    `stop what creates logs, save the new entries with \`vlog-dr log read ${shellText(created.slice(0, 1))}\`${created.length > 1 ? ' and likewise for the other new logs' : ''}, ` +
     'start the MetaStore and the LogServers on empty directories, and run `vlog-dr guide`';
   const obstacle = known
     ? OBSTACLES[known]

@@ -1,4 +1,4 @@
-import { nextCommand } from '../../../commandLine.ts';
+import { nextCommand, shellText } from '../../../commandLine.ts';
 import {
   describeGaps,
   describeRollback,
@@ -65,7 +65,7 @@ const logRolledBack: Check<RestateState> = ({ archive }) => {
   const remedy =
     lost === undefined
       ? 'No moment from before that can be restored.'
-      : `The archive still has them: \`vlog-dr restore --to ${new Date(lost.until).toISOString()}\` ` +
+      : `The archive still has them: \`vlog-dr restore --to ${shellText([new Date(lost.until).toISOString()])}\` ` +
         'restores that moment onto empty nodes, without the work since.';
   return {
     code: 'LOG_ROLLED_BACK',

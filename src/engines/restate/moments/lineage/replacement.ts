@@ -1,3 +1,4 @@
+import { shellText } from '../../../../core/commandLine.ts';
 import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
 import { listOf } from '../../../../core/text.ts';
 import { describeCluster, findLineage, type Lineage } from '../../../../repository/restate/lineage.ts';
@@ -89,7 +90,7 @@ export async function chooseHistory(
   const lineage = await readLineage(connection);
   if (lineage === undefined) {
     if (from === undefined) return { current: connection, otherCandidates: [] };
-    throw usageError(`--from ${from} needs \`cluster.fingerprint\` in the configuration.`);
+    throw usageError(`--from ${shellText([from])} needs \`cluster.fingerprint\` in the configuration.`);
   }
   const { current, inDoubt, isPromoted, otherCandidates: others } = lineage;
   const choices = [...inDoubt, current, ...others];
