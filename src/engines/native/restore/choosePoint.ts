@@ -132,7 +132,7 @@ export async function previewLatest(
 }
 
 async function chooseCut(histories: Histories, selector: Selector): Promise<Found> {
-  const { clusterId, from, isLost } = histories.destination;
+  const { clusterId, from, isLost, asCopy } = histories.destination;
   const { points } = histories.reader;
   const offered = await listOffered(histories, selector.kind === 'point');
   // Even a time before the histories diverged needs a choice, because the restore records which one it continues.
@@ -155,6 +155,10 @@ async function chooseCut(histories: Histories, selector: Selector): Promise<Foun
     if (isLost || offered.length > 0) throw unknownPoint(points.repository, selector.text);
   }
   const cut = requireNative(await points.find(selector.text, from && offered[0]));
+  // The point is in none of the offered histories, so only its id or `--from` shows that the operator means it.
+  const isMeant = asCopy || from !== undefined || cut.id.startsWith(selector.text.toUpperCase());
+  if (!isMeant && offered.length > 0 && !offered.includes(cut.cluster.id))
+    throw await ambiguous(histories, selector.text, [...offered, cut.cluster.id]);
   return { history: cut.cluster.id, cut, searched: new Map() };
 }
 

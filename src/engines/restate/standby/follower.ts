@@ -160,9 +160,10 @@ export class StandbyFollower {
     if (isMistake && this.#announced === undefined) throw error;
     this.#replicator = undefined;
     this.status.failures += 1;
-    const hint = error instanceof DrError ? ` ${error.hint}` : '';
+    const cause =
+      error instanceof DrError ? `${error.message.replaceAll(/\s+/g, ' ')} ${error.hint}` : causeOf(error);
     if (count >= FAILURES_BEFORE_ALARM)
-      this.#alarms.update('standbyFailing', null, `The standby is not being fed: ${causeOf(error)}${hint}`);
+      this.#alarms.update('standbyFailing', null, `The standby is not being fed: ${cause}`);
     return backOffMs(BACK_OFF, count - 1);
   }
 

@@ -54,6 +54,21 @@ test.each(COPIES)(
   },
 );
 
+test.each(COPIES)(
+  'the name of a point that only a rehearsal %s has does not select it',
+  async (_, config, options) => {
+    const { site, time } = await production();
+    const copy = await site.beside(config);
+    await copy.restore(time, options);
+    await copy.archive('t');
+    await createNativePoint(copy.open(), 'before-upgrade');
+    site.lose();
+    await expect(site.plan('before-upgrade')).rejects.toBeInstanceOf(AmbiguousHistory);
+    await expect(site.plan('before-upgrade', { from: site.configured })).rejects.toThrow(/no restore point/i);
+    expect(await site.restore('before-upgrade', { from: copy.configured })).toBe('at');
+  },
+);
+
 test('a lost staging cluster gets its own entries back, unless --as-copy asks for a new copy', async () => {
   const { site, time } = await production();
   const copy = await site.beside(STAGING);
