@@ -1,6 +1,6 @@
 import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
-import { consentArgs, shellText } from '../../../core/commandLine.ts';
+import { consentArgs, inlineCommand } from '../../../core/commandLine.ts';
 import { hasConsent } from '../../../core/consent.ts';
 import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
@@ -25,7 +25,7 @@ export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: T
     );
     return (
       'find out which side is correct (`vlog-dr playbook run split-brain`), then keep it, ' +
-      `for example with \`vlog-dr rebuild-metastore --from-loglets ${shellText(sides)}\``
+      `for example with ${inlineCommand('rebuild-metastore', '--from-loglets', ...sides)}`
     );
   }
   if (logs.some((log) => log.verdict === 'contradiction'))
