@@ -5,10 +5,19 @@ import { parse } from 'yaml';
 import { shellWords } from '../../../src/core/commandLine.ts';
 import { withheld } from '../../../src/core/restate/rebuild/atPoint.ts';
 import { CHAINS, SCHEMA } from '../../../src/core/restate/values.ts';
-import { emptySchema, SERVICE_CODECS } from '../../../src/engines/restate/format/schemaRegister.ts';
+import {
+  emptySchema,
+  SERVICE_CODECS,
+  withSchemaVersion,
+} from '../../../src/engines/restate/format/schemaRegister.ts';
+import { withPaused } from '../../../src/engines/restate/format/subscriptions.ts';
 import { METADATA_DIRECTORY } from '../../../src/engines/restate/nodes/dataLayout.ts';
+import { patchRegister } from '../../../src/engines/restate/registers/patch.ts';
 import { skipWrites } from '../etcdSkippedWrites.ts';
+import { realClock } from '../realClock.ts';
 import { restatectl, runRestatectl } from '../restate/restatectl.ts';
+import { post } from '../restate/shop.ts';
+import { startBroker } from '../restate/subscribedShop.ts';
 import { eventually, isDone } from '../restate.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
@@ -140,6 +149,22 @@ export const METADATA_CASES: readonly RestateCase[] = [
       await lab.must('sandbox kill n1');
       await lab.must('sandbox start n1');
       await lab.awaitProblem('SERVICES_MISSING');
+    },
+  },
+  {
+    accident: 'a recovery has paused a Kafka subscription, and nobody has resumed it',
+    codes: ['SUBSCRIPTIONS_PAUSED'],
+    cause: async ({ sandbox: { cluster, state } }) => {
+      const admin = `http://127.0.0.1:${state.restate.nodes[0].adminPort}`;
+      const properties = { 'bootstrap.servers': await startBroker() };
+      await post(`${admin}/kafka-clusters`, { name: 'events', properties });
+      const { id } = await post(`${admin}/subscriptions`, {
+        source: 'kafka://events/orders',
+        sink: 'service://account/pay',
+      });
+      await patchRegister({ cluster, clock: realClock }, SCHEMA, (bytes, version) =>
+        withSchemaVersion(withPaused(bytes, [{ id, offsets: [] }]), version),
+      );
     },
   },
   {

@@ -38,12 +38,7 @@ import type { RestateExtra, RestateObservation } from '../../../engines/restate/
 import type { Draft } from '../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../plans/text.ts';
 import { consentNeeded, describeLog, isGiven, type RegistersConsent } from './consent.ts';
-import {
-  type PlannedSources,
-  planEventSources,
-  rewindsCluster,
-  withPausedSubscriptions,
-} from './eventSources.ts';
+import { planEventSources, rewindsCluster, withPausedSubscriptions } from './eventSources.ts';
 import type { RebuildObservation } from './observe.ts';
 import { describeOnlyCopy, discardRisk } from './onlyCopies.ts';
 import { describeEnds, handOver, listPendingLogs, withHandedOver, withoutLateCopy } from './pendingEnds.ts';
@@ -96,8 +91,10 @@ export function draftRegisters(input: RegistersPlanInput): PlannedSet {
   const isChecked = (logId: number): boolean =>
     pending.some((log) => log.logId === logId) &&
     !isGiven({ kind: 'accept-unproven', subject: `${logId}` }, consent, rebuilt.nodes);
+  const needsRestart =
+    input.isInspection === true || (sources.subscriptions ?? sources.producers) !== undefined;
   const extras = withHandedOver(
-    { unknowns: rebuilt.unknowns, ...planExtraSteps(rebuilt, observation, sources) },
+    { unknowns: rebuilt.unknowns, ...planExtraSteps(rebuilt, observation, needsRestart) },
     observation.handover,
   );
   const isUnchanged = newEtcd === undefined && registers.every(({ action }) => action === 'keep');
@@ -191,7 +188,7 @@ function describeRepositoryAhead({ repositoryAhead }: Pick<RegistersPlan, 'repos
 function planExtraSteps(
   { registers, inspection }: RebuiltSet,
   observation: RestateObservation,
-  { subscriptions, producers }: PlannedSources,
+  needsRestart: boolean,
 ): Pick<RegistersPlan, 'guessedFeatures' | 'inspection' | 'releasesHeldLogs' | 'frozenElections'> {
   const { evidence, store } = observation;
   const nodes = registers.find(({ key }) => key === NODES)?.content;
@@ -200,9 +197,7 @@ function planExtraSteps(
   // Fillers can be stored only on nodes that have joined, and nodes can join only if the store serves.
   const isInspected =
     inspection !== undefined &&
-    (inspection.partitions.length > 0 ||
-      store.state !== 'serves' ||
-      (subscriptions ?? producers) !== undefined);
+    (inspection.partitions.length > 0 || store.state !== 'serves' || needsRestart);
   const frozenElections = findLiftedFreezes(registers);
   return {
     ...(isGuessed && { guessedFeatures: nodes.nodes.features }),

@@ -1,3 +1,4 @@
+import { omitUndefined } from '../../../core/compare.ts';
 import {
   listProducerAssumptions,
   listProducersToRewind,
@@ -15,7 +16,7 @@ import type { RebuiltRegister } from '../../../core/restate/rebuild/setEvidence.
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, SCHEMA } from '../../../core/restate/values.ts';
 import { registerValue } from '../../../engines/restate/format/encode.ts';
-import { listEventSources } from '../../../engines/restate/format/eventSources.ts';
+import { type EventSources, listEventSources } from '../../../engines/restate/format/eventSources.ts';
 import { withSchemaVersion } from '../../../engines/restate/format/schemaRegister.ts';
 import {
   lacksPosition,
@@ -31,7 +32,7 @@ import type { RegistersPlan } from './schema.ts';
  * events in memory, so they are always restarted first, with the logs held and the subscriptions paused.
  */
 
-export type PlannedSources = Pick<RegistersPlan, 'subscriptions' | 'producers'>;
+type PlannedSources = Pick<RegistersPlan, 'subscriptions' | 'producers' | 'keptUntil'>;
 
 /** Whether the cluster goes back in time. If its store serves and no node is given up, it already runs on these logs. */
 export function rewindsCluster(
@@ -47,7 +48,7 @@ export function planEventSources(
   observation: RestateObservation,
   isRewound: boolean,
 ): { readonly sources: PlannedSources; readonly assumptions: readonly string[] } {
-  const found = isRewound
+  const found: EventSources = isRewound
     ? (observation.eventSources ?? listEventSources(observation.evidence))
     : { subscriptions: listLeftPaused(observation), ingestion: NO_PRODUCERS };
   const subscriptions = listKnownSubscriptions(found.subscriptions);
@@ -55,7 +56,7 @@ export function planEventSources(
   return {
     sources: {
       ...(subscriptions.length > 0 && { subscriptions }),
-      ...(producers.length > 0 && { producers }),
+      ...(producers.length > 0 && { producers, ...omitUndefined({ keptUntil: found.keptUntil }) }),
     },
     assumptions: [
       ...listSubscriptionAssumptions(found.subscriptions),

@@ -9,14 +9,17 @@ import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
 
 export function describePlannedSources(plan: RegistersPlan): string[] {
-  return [...describePlannedPause(plan.subscriptions ?? []), ...describeRewinding(plan)];
+  return [
+    ...describePlannedPause(plan.subscriptions ?? []),
+    ...describeProducers(plan.producers, plan.keptUntil),
+  ];
 }
 
 type Outcome = Pick<RegistersOutcome, 'pausedSubscriptions' | 'services'>;
 
 export function describeSourcesAfter(plan: RegistersPlan, applied: Outcome): string[] {
   return listOf(
-    ...describeRewinding(plan),
+    ...describeProducers(plan.producers, plan.keptUntil),
     ...describeSubscriptions(applied.pausedSubscriptions ?? []),
     applied.pausedSubscriptions === undefined &&
       leavesPaused(plan, applied) &&
@@ -28,12 +31,4 @@ export function describeSourcesAfter(plan: RegistersPlan, applied: Outcome): str
 export function leavesPaused(plan: RegistersPlan, { pausedSubscriptions, services = [] }: Outcome): boolean {
   if (pausedSubscriptions !== undefined) return pausedSubscriptions.some(({ isResumed }) => !isResumed);
   return plan.subscriptions !== undefined || services.some((one) => one.pausedSubscriptions !== undefined);
-}
-
-function describeRewinding({ producers, logs }: RegistersPlan): string[] {
-  const cuts = logs.flatMap(({ loss: { application } }) =>
-    application ? (application.since ?? -Infinity) : [],
-  );
-  const at = Math.min(...cuts);
-  return describeProducers(producers, Number.isFinite(at) ? at : undefined);
 }

@@ -66,7 +66,11 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
         problems: done.problems,
         registers: done.registers,
         logs: done.logs,
-        ...omitUndefined({ subscriptions: done.subscriptions, producers: done.producers }),
+        ...omitUndefined({
+          subscriptions: done.subscriptions,
+          producers: done.producers,
+          keptUntil: done.keptUntil,
+        }),
         ...applied,
       },
       text: writtenText(done, applied),

@@ -111,6 +111,8 @@ export const registersPlanSchema = z.strictObject({
   subscriptions: z.array(subscriptionSchema).min(1).exactOptional(),
   /** The clients of the ingestion API, which the operator must stop and rewind. */
   producers: z.array(producerSchema).min(1).exactOptional(),
+  /** Every log keeps its records up to this time. Present if it is known, and there are producers. */
+  keptUntil: z.number().exactOptional(),
   unknowns: z.array(unknownSchema),
   /** The facts that the operator stated because no surviving evidence supplies them. */
   stated: z.strictObject({

@@ -202,6 +202,15 @@ export const BACKUP_FINDINGS = {
     remedy: 'Recover the deployments and rules with `vlog-dr rebuild-metastore --apply`.',
     weighs: 'risk',
   },
+  SUBSCRIPTIONS_PAUSED: {
+    severity: 'warning',
+    engines: ['restate'],
+    meaning: 'Restate: a recovery has paused Kafka subscriptions, and they were not resumed.',
+    summary: 'Kafka subscriptions are paused.',
+    remedy:
+      'Rewind their groups as `vlog-dr restore --resume-subscriptions` shows, and repeat it with --apply.',
+    weighs: 'risk',
+  },
   STANDBY_OUTDATED: {
     severity: 'warning',
     engines: ['restate'],

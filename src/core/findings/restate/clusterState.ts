@@ -33,6 +33,8 @@ export interface RestateState
   readonly outdated: string | undefined;
   /** Whether the store lists a deployment. It is also true if the register cannot be decoded. */
   readonly hasDeployments: boolean;
+  /** The topics of the Kafka subscriptions that a recovery has paused. */
+  readonly pausedTopics: readonly string[];
   readonly ignoredRegisters: readonly IgnoredRegister[];
   /** Contradictions in the evidence. */
   readonly problems: readonly string[];

@@ -9,7 +9,8 @@ import type { Subscription } from './subscriptions.ts';
  * moments. Feed it each log from newest to oldest.
  */
 export class CutEvents {
-  readonly #at: number;
+  /** The cluster keeps every record up to this time, which is `-Infinity` if it is unknown. */
+  readonly at: number;
   readonly #ends: ReadonlyMap<number, bigint>;
   readonly #ledger: OffsetLedger;
   readonly #producers = new Map<string, Producer>();
@@ -20,9 +21,9 @@ export class CutEvents {
   #hasGap = false;
   #hasRecentGap = false;
 
-  /** `ends` has the first LSN that is given up, for each log that is shortened. `at` is the earliest of those cuts. */
+  /** `ends` has the first LSN that is given up, for each log that is shortened. */
   constructor(ends: ReadonlyMap<number, bigint>, at: number) {
-    this.#at = at;
+    this.at = at;
     this.#ends = ends;
     this.#ledger = new OffsetLedger(at);
   }
@@ -44,10 +45,11 @@ export class CutEvents {
   addGap(logId: number, from: bigint, isUnread: boolean): void {
     const reached = this.#reached.get(logId);
     if (isUnread || reached !== undefined) this.#hasGap = true;
-    const isRecent = (reached ?? Infinity) > this.#at - IN_FLIGHT_MS;
+    const isRecent = (reached ?? Infinity) > this.at - IN_FLIGHT_MS;
     if (isRecent && this.#isKept(logId, from)) this.#hasRecentGap = true;
   }
 
+  /** The result has no `pausedAt`, because the other logs have received events after the earliest cut. */
   describePause(subscription: Subscription): Subscription {
     this.#settle(subscription.id);
     return this.#ledger.describePause(subscription, !this.#hasRecentGap);
@@ -61,7 +63,8 @@ export class CutEvents {
       // A producer need not begin at 0, so a gap there shows nothing.
       return offset === 0n ? producer : { ...producer, offset };
     });
-    return { producers: producers.sort((a, b) => ascending(a.id, b.id)), isComplete: !this.#hasGap };
+    const isComplete = !this.#hasGap && [...this.#ends.keys()].every((logId) => this.#reached.has(logId));
+    return { producers: producers.sort((a, b) => ascending(a.id, b.id)), isComplete };
   }
 
   #settle(id: string): void {

@@ -76,12 +76,11 @@ export class OffsetLedger {
   }
 
   /**
-   * Adds the position at the cut. A subscription that was still paused then keeps the time, the offsets and the
+   * Adds the position at the cut. A subscription that was still paused then keeps the offsets and the
    * events that it has. `hasRecords` says that a partition without an event near the cut was idle.
    */
   describePause(subscription: Subscription, hasRecords: boolean): Subscription {
     return {
-      ...(Number.isFinite(this.#at) && { pausedAt: this.#at }),
       ...(hasRecords && { received: formatReceived(this.findReceived(subscription.id)) }),
       ...subscription,
       offsets: lowestOffsets([...subscription.offsets, ...this.findOffsets(subscription.id)]),

@@ -23,7 +23,7 @@ export const subscriptionSchema = z.strictObject({
   brokers: z.string().exactOptional(),
   /** The first event that the cluster may lack, for each partition of which an event is known. */
   offsets: offsetsSchema,
-  /** The cluster has received no event since this moment. Absent if an earlier release paused the subscription. */
+  /** The cluster has received no event since this moment. Absent if a rebuild or an earlier release paused the subscription. */
   pausedAt: z.number().exactOptional(),
   /** The last received events, in the form of `formatReceived`. Absent if no record was read. */
   received: z.string().exactOptional(),
@@ -73,9 +73,12 @@ export const pausedSubscriptionSchema = subscriptionSchema.omit({ received: true
 });
 export type PausedSubscription = Frozen<z.infer<typeof pausedSubscriptionSchema>>;
 
-/** Without a position, a subscription resumes from the lowest offset that the partitions report. */
+/**
+ * Without a position, a subscription resumes from the lowest offset that the partitions report. An offset of 0 says
+ * that an earlier pause has left a gap somewhere in that partition.
+ */
 export function withoutPosition({ received: _received, pausedAt: _at, ...kept }: Subscription): Subscription {
-  return { ...kept, offsets: [] };
+  return { ...kept, offsets: kept.offsets.map(({ partition }) => ({ partition, offset: 0n })) };
 }
 
 /** Keeps the lowest offset of each partition. */

@@ -199,7 +199,8 @@ function listUnknowns(
       supply: `${BACKUP}, or \`--partitions N\``,
       guessed: true,
     });
-  if (!isKnown(SCHEMA) && !hasLiveCache)
+  // A node that has joined a rebuilt store caches only what that store has.
+  if (!isKnown(SCHEMA) && (!hasLiveCache || stated.lost !== undefined))
     unknowns.push({
       code: 'SERVICES',
       what: 'services and deployments',

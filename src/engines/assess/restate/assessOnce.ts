@@ -16,6 +16,7 @@ import { CHAINS, EPOCH_PREFIX, type Problem, SCHEMA } from '../../../core/restat
 import { observeLostMajority } from '../../restate/archive/lostMajority.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { listDeployments } from '../../restate/format/services.ts';
+import { listSubscriptions } from '../../restate/format/subscriptions.ts';
 import { withReachableClusters } from '../../restate/moments/unlisted.ts';
 import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
@@ -98,6 +99,7 @@ export async function assessOnce(
     ...(await assessArchive(context, fingerprint ?? context.fingerprint, answering)),
   };
   const schema = store.registers.get(SCHEMA);
+  const subscriptions = (schema && listSubscriptions(schema.bytes)) ?? [];
   // Only a recovery gives the chains such a high version.
   const wasRecovered = (store.registers.get(CHAINS)?.version ?? 0) >= FIRST_GUESS;
   const lsns =
@@ -126,6 +128,7 @@ export async function assessOnce(
     chains: newestCopy(CHAINS, evidence.sets)?.set.chains,
     snapshotRepository,
     hasDeployments: schema !== undefined && listDeployments(schema)?.length !== 0,
+    pausedTopics: [...new Set(subscriptions.flatMap((one) => (one.isPaused ? one.subscription.topic : [])))],
     ignoredRegisters: await findIgnoredRegisters(cluster, observation),
     outdated: await outdatedIn(cluster, observation),
     problems: [

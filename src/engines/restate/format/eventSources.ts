@@ -16,6 +16,8 @@ import { listSubscriptions } from './subscriptions.ts';
 export interface EventSources {
   readonly subscriptions: FoundSubscriptions;
   readonly ingestion: FoundProducers;
+  /** The cluster keeps every record up to this time, if it is known. */
+  readonly keptUntil?: number;
 }
 
 /**
@@ -41,6 +43,7 @@ export function mayReceiveEvents({ subscriptions, ingestion }: EventSources): bo
 export function withEvents({ subscriptions, ingestion }: EventSources, events: CutEvents): EventSources {
   const { producers, isComplete } = events.findProducers();
   return {
+    ...(Number.isFinite(events.at) && { keptUntil: events.at }),
     subscriptions:
       subscriptions === 'unreadable' ? subscriptions : subscriptions.map((one) => events.describePause(one)),
     ingestion: {

@@ -14,7 +14,7 @@ import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import type { RebuiltLog } from '../../../core/restate/rebuild/rebuiltLog.ts';
 import { type ArchivedTail, heldSpans, type SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { findExtent, isContinuedBy, type LogExtent } from '../../../core/restate/restore/history.ts';
-import { newestTable } from '../../../core/restate/sets.ts';
+import { FIRST_GUESS, newestTable } from '../../../core/restate/sets.ts';
 import type { Loglet, PartitionTable } from '../../../core/restate/values.ts';
 import type { HistoryReader } from '../../../repository/restate/records/historyReader.ts';
 import type { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
@@ -43,6 +43,8 @@ export interface ScanInput extends Omit<TailSearch, 'archive' | 'ends'> {
   readonly archived?: FoundTails;
   /** Whether the older records are read too, to find subscriptions' offsets and idle producers. */
   readonly looksForEvents?: boolean;
+  /** An earlier recovery may have shortened the logs too, and its lost events may not have been sent again. */
+  readonly mayHaveEarlierCut?: boolean;
 }
 
 interface LossRequest extends Pick<ScanInput, 'looksForEvents'> {
@@ -68,7 +70,7 @@ export async function observeLoss(
   evidence: SetEvidence,
   { archive, isInspection, ...request }: LossRequest,
 ): Promise<LossReport | undefined> {
-  const partitions = newestTable(evidence.sets)?.set.table?.partitions;
+  const { partitions, version = 0 } = newestTable(evidence.sets)?.set.table ?? {};
   if (evidence.stated.lost === undefined || evidence.replicas === undefined || partitions === undefined)
     return undefined;
   const rebuilt = rebuildSet(evidence);
@@ -86,8 +88,12 @@ export async function observeLoss(
     : { tails: new Map(), problems: [] };
   // An inspection writes no fillers, so it needs only the ends of the logs.
   if (isInspection) return { losses: new Map(), failures: [], archived };
+  const mayHaveEarlierCut = version >= FIRST_GUESS;
   const filled = findEnds({ ...evidence, archived: archived.tails });
-  return { ...(await measureLoss({ ...found, ...request, ends: filled, partitions, archived })), archived };
+  return {
+    ...(await measureLoss({ ...found, ...request, mayHaveEarlierCut, ends: filled, partitions, archived })),
+    archived,
+  };
 }
 
 /** Reads the records that survive around the cuts. Changes nothing. */
@@ -110,7 +116,7 @@ export async function measureLoss(input: ScanInput): Promise<LossReport> {
     if (isComplete) scan.markNothingSent(log.logId);
   });
   const { horizon } = scan;
-  const events = new CutEvents(ends, scan.earliestCut);
+  const events = new CutEvents(ends, input.mayHaveEarlierCut ? -Infinity : scan.earliestCut);
   await TaskPool.each(logs, LOGS_AT_A_TIME, async (log) => {
     let isRecent = true;
     for await (const item of reader.read(log, largest(knownTail(log), ends.get(log.logId) ?? 0n))) {

@@ -55,7 +55,10 @@ export async function planSubscriptions(
   });
   const subscriptions = stored.map(({ subscription }) => subscription);
   if ('base' in records) await addSnapshots(ledger, subscriptions, records, cut);
-  return subscriptions.map((subscription) => ledger.describePause(subscription, hasRecords));
+  return subscriptions.map((subscription) => ({
+    pausedAt: cut.at,
+    ...ledger.describePause(subscription, hasRecords),
+  }));
 }
 
 /** If the records begin shortly before the cut, only the snapshots show whether their first event has overtaken another. */

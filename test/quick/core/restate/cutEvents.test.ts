@@ -60,6 +60,7 @@ test.each([
 ])('after %s, whether the search for producers is complete is %s', (_, isComplete, [from, isUnread]) => {
   const events = new CutEvents(new Map([[0, 11n]]), 0);
   events.addGap(0, from, isUnread);
+  expect(events.findProducers().isComplete).toBe(false);
   events.add(0, record(10, 0, 5));
   expect(events.findProducers().isComplete).toBe(isComplete);
   events.addGap(0, 1n, false);

@@ -85,8 +85,21 @@ test.each(['builtin', 'etcd'])(
     const command = ['rebuild-metastore', '--without-silent'];
     const plan = await cli.json(3, ...command);
     expect(plan.subscriptions).toMatchObject([{ group: 'billing' }]);
-    const done = await cli.must(3, ...command, ...plan.needs.flatMap((flag) => flag.split(' ')), ...APPLY);
+    const apply = [...command, ...plan.needs.flatMap((flag) => flag.split(' ')), ...APPLY];
+    // The second run finds a serving store and a current state of every partition, and must still hold the logs.
+    if (store === 'builtin') {
+      const env = { TEST_AT_RECORD_LIKE: '"begin","step":"disable the lost nodes"' };
+      expect((await cli.run(apply, { killAtRecord: 1, env })).signal).toBe('SIGKILL');
+      await eventually('the partitions', async () => {
+        const replicas = (await sandbox.cluster.replicas()) ?? [];
+        return replicas.filter(({ leads }) => leads).length === 3;
+      });
+      // The new cuts say nothing about the events that the first run has given up.
+      expect((await cli.json(3, ...command)).keptUntil).toBeUndefined();
+    }
+    const done = await cli.must(3, ...apply);
     expect(done.stdout).toContain('PAUSED');
+    expect((await cli.must(3, 'assess')).stdout).toContain('has paused the Kafka subscriptions');
     const kept = await readItems();
     expect(kept.filter((item) => item.endsWith('2')).length).toBeLessThan(12);
     expect(kept.filter((item) => item.endsWith('4'))).toEqual([]);

@@ -1,6 +1,7 @@
 import { nextCommand, shellText } from '../../../commandLine.ts';
 import { grouped } from '../../../compare.ts';
 import { describeIgnored, mayBeOverwritten } from '../../../restate/application/recoveredServices.ts';
+import { RESUME_FLAG } from '../../../restate/application/subscriptions.ts';
 import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
 import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts';
@@ -214,6 +215,18 @@ const servicesMissing: Check<RestateState> = ({ ignoredRegisters }) =>
         next: REBUILD,
       };
 
+/** Resuming changes the deployments, so it must wait until they are recovered. */
+const subscriptionsPaused: Check<RestateState> = ({ pausedTopics, ignoredRegisters }) =>
+  pausedTopics.length === 0 || ignoredRegisters.some(({ key }) => key === SCHEMA)
+    ? []
+    : {
+        code: 'SUBSCRIPTIONS_PAUSED',
+        message:
+          `A recovery has paused the Kafka subscriptions to ${listed(pausedTopics)}. ` +
+          'They deliver no events, and those events may expire in Kafka.',
+        next: nextCommand('restore', RESUME_FLAG),
+      };
+
 const registersDiffer: Check<RestateState> = ({ problems, metaStore, renamed }) =>
   metaStore.health === 'lost' || renamed.length > 0
     ? []
@@ -261,6 +274,7 @@ export const metaStoreChecks: readonly Check<RestateState>[] = [
   serverWaiting,
   servicesNone,
   servicesMissing,
+  subscriptionsPaused,
   registersDiffer,
   ({ metaStore }) => findSplit(metaStore),
   ({ metaStore }) => findFilling(metaStore),
