@@ -7,7 +7,7 @@ import { createOutput, lineReporter, spinnerReporter } from './cli/terminal/outp
 import { type Asker, createPrompter, plainAsker } from './cli/terminal/prompter.ts';
 import { escapeControls, isCi, openTerminal, type ProcessIo, wantsMotion } from './cli/terminal/terminal.ts';
 import { sayingPasteable } from './cli/typed.ts';
-import { filesAt, isThere, openDataDir, readGiven, readInventory } from './cli/userFiles.ts';
+import { filesAt, isThere, openDataDir, readGiven, readGivenJson, readInventory } from './cli/userFiles.ts';
 import type { App } from './commands/shared/app.ts';
 import { openPlanTarget } from './commands/shared/planTarget.ts';
 import { COMMAND_TABLE } from './commandTable.ts';
@@ -204,6 +204,7 @@ export async function createApp(
     },
     exists: (path) => isThere(resolve(io.cwd, path)),
     readText: (file, limit) => readGiven(resolve(io.cwd, file), limit),
+    readJsonText: (file) => readGivenJson(resolve(io.cwd, file)),
     writeNewText: (file, text) => createNewFile(resolve(io.cwd, file), text),
     writeLines: (file, lines) => replaceFileAt(resolve(io.cwd, file), lines, 'creator'),
     formatStore: (store) => formatStore(store, context.reporter),

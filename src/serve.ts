@@ -26,10 +26,10 @@ import type { ServerTls, Serving } from './log/serving/httpServer.ts';
 import { Peers } from './peers.ts';
 import { makeDirectory } from './system/durableFile.ts';
 import { createFile, filesNow, orDiskError, roomAt } from './system/files.ts';
+import { readSecretFile } from './system/input.ts';
 import { systemClock, systemRandom } from './system/machine.ts';
 import type { Metric, Reporter } from './system/ports.ts';
 import { withOutsideDispatcher } from './system/proxyDispatcher.ts';
-import { readSecretFile } from './system/secretFile.ts';
 
 interface ServerOutput {
   readonly reporter: Reporter;

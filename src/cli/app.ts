@@ -89,6 +89,8 @@ export interface Files {
   filesAt(path: string): Promise<string[]>;
   /** Refuses a file that has more than `limit` bytes. */
   readText(file: string, limit?: number): Promise<string>;
+  /** Reads a file of JSON, which may be very large. */
+  readJsonText(file: string): Promise<string>;
   /** Creates the file; never overwrites one. */
   writeNewText(file: string, text: string | AsyncIterable<string>): Promise<void>;
   /**

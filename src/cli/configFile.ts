@@ -5,11 +5,13 @@ import { type AnyConfig, type Config, type CredentialFiles, ENVIRONMENT } from '
 import type { ConfigPaths } from '../config/normalize.ts';
 import { nativeOnly, parseConfig } from '../config/parse.ts';
 import { hasScheme, PATH_FORM } from '../config/paths.ts';
-import { describeValue, YAML_LIMIT } from '../config/problems.ts';
+import { describeValue } from '../config/problems.ts';
 import { shellText } from '../core/commandLine.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { DrError, refusal } from '../core/errors.ts';
-import { isThere, readAtMost } from './userFiles.ts';
+import { INPUT_LIMITS, OverLimit } from '../core/limits.ts';
+import { readText } from '../system/input.ts';
+import { isThere } from './userFiles.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 type Flags = Readonly<Record<string, unknown>>;
@@ -102,14 +104,13 @@ const CHECK_PATH = 'Check the path after `--config`, or in VLOG_DR_CONFIG.';
 async function readConfig(file: string): Promise<string> {
   const refuse = (problem: string, cause?: unknown, hint = CHECK_PATH) =>
     refusal('E_CONFIG', { message: `The configuration ${file} ${problem}.`, hint, context: { file }, cause });
-  const text = await readAtMost(file, YAML_LIMIT.bytes).catch((cause: NodeJS.ErrnoException) => {
+  return await readText(file, INPUT_LIMITS.yamlBytes).catch((cause: NodeJS.ErrnoException) => {
+    if (cause instanceof OverLimit) throw refuse(`is longer than ${INPUT_LIMITS.yamlCharacters / 1024} KB`);
     if (cause.code === 'ENOENT' || cause.code === 'ENOTDIR') throw refuse('does not exist', cause);
     if (cause.code === 'EISDIR') throw refuse('is a directory', cause);
     const hint = `Give this user permission to read it. \`ls -l ${shellText([file])}\` shows its current permissions.`;
     throw refuse(`exists but cannot be read (${cause.code})`, cause, hint);
   });
-  if (text === undefined) throw refuse(`is longer than ${YAML_LIMIT.text}`);
-  return text;
 }
 
 function createContext(file: string, env: Environment, cwd: string): ConfigPaths {

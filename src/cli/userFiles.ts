@@ -1,40 +1,18 @@
-import { constants } from 'node:buffer';
-import { createReadStream } from 'node:fs';
 import { access, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DrError } from '../core/errors.ts';
+import { OverLimit } from '../core/limits.ts';
 import type { InventoryItem, StoppedServer } from '../log/logServer.ts';
+import { readJsonText, readText } from '../system/input.ts';
 
 /** Files and directories that a user named on the command line. */
 
-export async function readGiven(file: string, limit: number = constants.MAX_STRING_LENGTH): Promise<string> {
-  const text = await orUsageError(file, () => readAtMost(file, limit));
-  if (text !== undefined) return text;
-  throw wrongPath(file, `${file} is larger than ${Math.round(limit / 2 ** 20)} MiB.`);
+export function readGiven(file: string, limit?: number): Promise<string> {
+  return orUsageError(file, () => readText(file, limit));
 }
 
-/**
- * Returns `undefined` if the file has more bytes than the limit. A pipe or a device is read only up to the
- * limit.
- */
-export async function readAtMost(file: string, limit: number): Promise<string | undefined> {
-  if ((await stat(file)).size > limit) return undefined;
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of createReadStream(file)) {
-    bytes += chunk.length;
-    if (bytes > limit) return undefined;
-    chunks.push(chunk);
-  }
-  return decodeText(Buffer.concat(chunks));
-}
-
-/** Windows PowerShell writes UTF-16 with a byte order mark. Neither mark is valid UTF-8. */
-function decodeText(bytes: Buffer): string {
-  const mark = bytes.length % 2 === 0 ? bytes.subarray(0, 2).toString('hex') : '';
-  if (mark === 'fffe') return bytes.subarray(2).toString('utf16le');
-  if (mark === 'feff') return bytes.subarray(2).swap16().toString('utf16le');
-  return bytes.toString();
+export function readGivenJson(file: string): Promise<string> {
+  return orUsageError(file, () => readJsonText(file));
 }
 
 /**
@@ -83,7 +61,10 @@ export async function* readInventory(dataDir: string): AsyncGenerator<InventoryI
 }
 
 function orUsageError<T>(path: string, read: () => Promise<T>): Promise<T> {
-  return read().catch((cause: unknown) => Promise.reject(wrongPath(path, `Cannot read ${path}.`, cause)));
+  return read().catch((cause: unknown) => {
+    if (!(cause instanceof OverLimit)) throw wrongPath(path, `Cannot read ${path}.`, cause);
+    throw wrongPath(path, cause.message);
+  });
 }
 
 function wrongPath(path: string, problem: string, cause?: unknown): DrError {

@@ -1,9 +1,9 @@
 import type { AnyConfig } from '../config/config.ts';
 import { messageOf, usageError } from '../core/errors.ts';
+import { INPUT_LIMITS } from '../core/limits.ts';
 import { waitAtMost } from '../system/hedge.ts';
 import { withMethods } from '../system/ports.ts';
 import { backOffMs, rest, retry } from '../system/retry.ts';
-import { SECRET_FILE_BYTES } from '../system/secretFile.ts';
 import type { Cli, Files } from './app.ts';
 import type { Options } from './options.ts';
 
@@ -38,7 +38,7 @@ export async function openWebhook(
 ): Promise<(alarm: AlarmMessage) => void> {
   const file = options.text('webhookFile');
   if (file === undefined) return () => {};
-  const url = (await app.readText(file, SECRET_FILE_BYTES)).trim();
+  const url = (await app.readText(file, INPUT_LIMITS.secretBytes)).trim();
   // Anyone who knows the URL can post to it, so it is never printed.
   if (!/^https?:\/\/\S+$/.test(url) || !URL.canParse(url))
     throw usageError(`${file} must contain only one http:// or https:// URL.`);

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { isMap, isNode, isScalar, parseDocument, stringify } from 'yaml';
+import { type Document, isMap, isNode, isScalar, stringify } from 'yaml';
+import { parseYamlDocument, toValue } from './yaml.ts';
 
 /** Sets the key at `path` of a configuration. The value `undefined` removes the key. */
 export type ConfigEdit = readonly [path: readonly (string | number)[], value: unknown];
@@ -9,11 +10,12 @@ export type ConfigEdit = readonly [path: readonly (string | number)[], value: un
  * it is.
  */
 export function editConfig(text: string, edits: readonly ConfigEdit[]): string {
-  const document = parseDocument(text);
+  const document = tryParse(text);
+  if (document === undefined) return text;
   let isChanged = false;
   for (const [path, value] of edits) {
     const current = document.getIn(path);
-    if (isDeepStrictEqual(isNode(current) ? current.toJS(document) : current, value)) continue;
+    if (isDeepStrictEqual(isNode(current) ? toValue(document, current) : current, value)) continue;
     if (value === undefined) document.deleteIn(path);
     else document.setIn(path, document.createNode(value));
     isChanged = true;
@@ -24,6 +26,15 @@ export function editConfig(text: string, edits: readonly ConfigEdit[]): string {
     Number((isScalar(key) ? key.value : key) === 'repository');
   if (isMap(document.contents)) document.contents.items.sort((a, b) => isRepository(a) - isRepository(b));
   return document.toString({ lineWidth: 0 });
+}
+
+/** Invalid text is passed on as it is, and the code that loads the configuration reports its problem. */
+function tryParse(text: string): Document | undefined {
+  try {
+    return parseYamlDocument(text);
+  } catch {
+    return undefined;
+  }
 }
 
 interface Entry {
@@ -38,9 +49,9 @@ export function extractCluster(
   text: string,
   wanted: { readonly id: string; readonly name?: string },
 ): string {
-  const document = parseDocument(text);
-  if (document.errors.length > 0 || !isMap(document.get('clusters'))) return text;
-  const entries = Object.values((document.toJS() as { clusters: Record<string, Entry | null> }).clusters);
+  const document = tryParse(text);
+  if (document === undefined || !isMap(document.get('clusters'))) return text;
+  const entries = Object.values((toValue(document) as { clusters: Record<string, Entry | null> }).clusters);
   const entry =
     entries.find((one) => (one?.cluster?.id ?? one?.cluster?.fingerprint) === wanted.id) ??
     entries.find((one) => wanted.name !== undefined && one?.cluster?.name === wanted.name);

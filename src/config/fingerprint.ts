@@ -1,8 +1,9 @@
-import { access, constants, readFile, realpath, stat } from 'node:fs/promises';
+import { access, constants, realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { ClusterId } from '../core/ids.ts';
 import { replaceFile, succeeds } from '../system/durableFile.ts';
 import { errorCode } from '../system/files.ts';
+import { readBytes } from '../system/input.ts';
 
 /**
  * Replaces a cluster's fingerprint in a configuration file, and keeps everything else as it is. Returns false
@@ -36,7 +37,8 @@ function withValue(text: string, key: string, before: string, after: string): st
 async function replaceValue(file: string, key: string, before: string, after: string): Promise<boolean> {
   try {
     const path = await realpath(file);
-    const [text, { mode, uid, gid }] = await Promise.all([readFile(path, 'utf8'), stat(path)]);
+    const [bytes, { mode, uid, gid }] = await Promise.all([readBytes(path), stat(path)]);
+    const text = bytes.toString();
     const edited = withValue(text, key, before, after);
     if (edited === undefined || edited === text) return edited === text;
     // The services may read the file as another user.

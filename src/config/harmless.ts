@@ -1,4 +1,4 @@
-import { parseYaml } from './problems.ts';
+import { parseYaml } from './yaml.ts';
 
 // Decides which settings may be taken from a file that anyone could have written. This is an allow-list, so a
 // new setting needs the operator's review until it is added here. A setting belongs here only if it cannot

@@ -3,12 +3,13 @@ import { DrError } from '../core/errors.ts';
 import { type AnyConfig, type Config, type ConfigProblem, ENVIRONMENT } from './config.ts';
 import { type ConfigOverrides, type ConfigPaths, normalize, normalizeRestate } from './normalize.ts';
 import { findPathsWithScheme } from './paths.ts';
-import { configError, parseYaml, problemLine } from './problems.ts';
+import { configError, problemLine } from './problems.ts';
 import { ruleProblems } from './rules.ts';
 import { clusterConfigSchema } from './schema/native.ts';
 import { restateConfigSchema } from './schema/restate.ts';
 import { namedClustersSchema } from './schema.ts';
 import { findPastedCharacters, parseLeniently } from './spelling.ts';
+import { parseYaml } from './yaml.ts';
 
 interface ParseRequest {
   readonly text: string;

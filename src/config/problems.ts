@@ -1,4 +1,3 @@
-import { isScalar, parseDocument, visit, YAMLError } from 'yaml';
 import type { z } from 'zod';
 import { DrError } from '../core/errors.ts';
 import type { ConfigProblem } from './config.ts';
@@ -103,60 +102,4 @@ export function describeValue(value: unknown): string {
   // Hide the credentials in a URL, so that a password never reaches a log.
   const text = JSON.stringify(value).replace(/\/\/[^/"]*@/g, '//…@');
   return text.length > 80 ? `${text.slice(0, 77)}…` : text;
-}
-
-/** The size limit for YAML documents. Hand-written ones are shorter. */
-const LONGEST = 256 * 1024;
-/**
- * The limit for reading a YAML file. A character takes up to three bytes, so a larger file is certainly too
- * long.
- */
-export const YAML_LIMIT = { bytes: 3 * LONGEST, text: `${LONGEST / 1024} KB` } as const;
-/** The schemas and the code that walks a document are recursive. */
-const DEEPEST = 100;
-const TOO_DEEP = `It is nested more than ${DEEPEST} levels deep.`;
-
-/**
- * Parses a hand-written document: a configuration, a playbook or an answers file. Throws an error that
- * describes the problem in a sentence.
- */
-export function parseYaml(text: string): unknown {
-  if (text.length > LONGEST) throw new Error(`It is longer than ${YAML_LIMIT.text}.`);
-  try {
-    const value = decodeYaml(text);
-    assertTree(value, []);
-    return value;
-  } catch (error) {
-    // The parser is recursive too, and reports a stack overflow in one of these two ways.
-    const isOverflow =
-      error instanceof YAMLError ? error.code === 'RESOURCE_EXHAUSTION' : error instanceof RangeError;
-    throw isOverflow ? new Error(TOO_DEEP) : error;
-  }
-}
-
-function assertTree(value: unknown, ancestors: readonly object[]): void {
-  if (typeof value !== 'object' || value === null) return;
-  if (ancestors.includes(value))
-    throw new Error('It is circular: an alias refers to a value that contains it.');
-  if (ancestors.length === DEEPEST) throw new Error(TOO_DEEP);
-  const path = [...ancestors, value];
-  for (const child of Object.values(value)) assertTree(child, path);
-}
-
-function decodeYaml(text: string): unknown {
-  // The parser's own check for duplicate keys is quadratic, and would take minutes on a large mapping.
-  const document = parseDocument(text, { logLevel: 'error', uniqueKeys: false });
-  const problem = document.errors.find(({ code }) => code === 'RESOURCE_EXHAUSTION') ?? document.errors[0];
-  if (problem !== undefined) throw problem;
-  visit(document, {
-    Map(_, { items }) {
-      const seen = new Set<unknown>();
-      for (const { key } of items) {
-        const name = isScalar(key) ? key.value : key;
-        if (seen.has(name)) throw new Error(`Map keys must be unique: "${String(name)}" appears twice.`);
-        seen.add(name);
-      }
-    },
-  });
-  return document.toJS({ maxAliasCount: 100 });
 }

@@ -186,3 +186,23 @@ function follows(before: string, id: string): boolean {
   const isNumber = (text: string) => /^(0|[1-9]\d*)$/.test(text);
   return isNumber(before) && isNumber(id) && BigInt(id) === BigInt(before) + 1n;
 }
+
+interface NumberedLine {
+  readonly line: string;
+  readonly number: number;
+  readonly isTerminated: boolean;
+}
+
+/**
+ * Yields the lines that are not empty, without their terminators, and with their numbers from 1. Unlike
+ * `split`, it takes no memory for the others.
+ */
+export function* numberedLines(text: string): Iterable<NumberedLine> {
+  for (let start = 0, number = 1; start < text.length; number += 1) {
+    const newline = text.indexOf('\n', start);
+    const end = newline < 0 ? text.length : newline;
+    const last = text.charCodeAt(end - 1) === 13 ? end - 1 : end;
+    if (last > start) yield { line: text.slice(start, last), number, isTerminated: newline >= 0 };
+    start = end + 1;
+  }
+}

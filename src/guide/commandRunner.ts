@@ -151,11 +151,11 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       await app.proveWritable(`${stateDir}/plans`);
       const file = `${stateDir}/plans/${app.random.ulid()}.json`;
       const { text } = await runCommand([...command, '--plan-out', file]);
-      return await toPlanned(decodePlanFile(file, await app.readText(file)).plan, file, text);
+      return await toPlanned(decodePlanFile(file, await app.readJsonText(file)).plan, file, text);
     },
     savedPlan: (file) =>
       ignoreDrError(async () => {
-        const saved = decodePlanFile(file, await app.readText(file));
+        const saved = decodePlanFile(file, await app.readJsonText(file));
         return await toPlanned(saved.plan, file, await describeSavedPlan(saved, app.out));
       }),
     apply: (file, confirm) => {

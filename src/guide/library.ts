@@ -6,6 +6,7 @@ import type { App } from '../commands/shared/app.ts';
 import type { AnyConfig } from '../config/config.ts';
 import { shellText } from '../core/commandLine.ts';
 import { DrError, ignoreDrError } from '../core/errors.ts';
+import { INPUT_LIMITS } from '../core/limits.ts';
 import { listOf } from '../core/text.ts';
 import { listAddressedCodes } from './choose.ts';
 import type { Playbook } from './format.ts';
@@ -74,7 +75,7 @@ export async function yamlFiles(app: App, path: string): Promise<string[]> {
 }
 
 export async function readPlaybook(app: App, file: string): Promise<Parsed> {
-  return parsePlaybook(await app.readText(file), playbookCommands(app.commandTable));
+  return parsePlaybook(await app.readText(file, INPUT_LIMITS.yamlBytes), playbookCommands(app.commandTable));
 }
 
 export function configIfAny(app: App): Promise<AnyConfig | undefined> {

@@ -1,7 +1,8 @@
 import type { z } from 'zod';
 import type { ConfigProblem } from '../config/config.ts';
-import { parseYaml, problemLine } from '../config/problems.ts';
+import { problemLine } from '../config/problems.ts';
 import { findPastedCharacters, parseLeniently } from '../config/spelling.ts';
+import { parseYaml } from '../config/yaml.ts';
 import { RISK_KINDS } from '../core/consent.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import { EXPLAINED } from '../core/findings/finding.ts';

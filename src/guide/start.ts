@@ -4,6 +4,7 @@ import type { App } from '../commands/shared/app.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { usageError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
+import { INPUT_LIMITS } from '../core/limits.ts';
 import { adviseAfterPlaybook } from './advice.ts';
 import { answerKey } from './ask.ts';
 import { assertFits, NO_ANSWERS } from './choose.ts';
@@ -61,7 +62,7 @@ export async function continuePlaybook(
 async function answersFor(app: App, options: Options<Declaring<'answers'>>, playbook: Playbook) {
   const file = options.text('answers');
   if (file === undefined) return undefined;
-  const answers = parseAnswers(await app.readText(file), file);
+  const answers = parseAnswers(await app.readText(file, INPUT_LIMITS.yamlBytes), file);
   if (answers.playbook === playbook.id) return answers;
   throw usageError(`${file} contains answers for playbook ${answers.playbook}, not ${playbook.id}.`);
 }

@@ -1,10 +1,11 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { decodeRegister, encodeRegister } from '../core/codec/chain.ts';
 import { PortError } from '../core/errors.ts';
 import { type LogId, logId } from '../core/ids.ts';
 import type { Chain } from '../core/native/chain.ts';
 import { isFileError, makeDirectory, replaceFile } from '../system/durableFile.ts';
+import { readJsonText } from '../system/input.ts';
 import type { ChainCache } from './metaStore.ts';
 
 const SUFFIX = '.chain.json';
@@ -29,7 +30,7 @@ export class FileChainCache implements ChainCache {
 
   async load(logId: LogId): Promise<Chain | undefined> {
     const path = this.#pathOf(logId);
-    const text = await readFile(path, 'utf8').catch(unlessMissing('load', path));
+    const text = await readJsonText(path).catch(unlessMissing('load', path));
     if (text === undefined) return undefined;
     const decoded = decodeRegister(logId, text);
     if (decoded.ok) return decoded.value;

@@ -1,7 +1,8 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type LogletId, logletId } from '../core/ids.ts';
 import { makeDirectory, replaceFile } from '../system/durableFile.ts';
+import { readText } from '../system/input.ts';
 
 /** Records which loglets this machine has exported, so that their dismissal is advised only afterwards. */
 export interface ExportRecords {
@@ -16,7 +17,7 @@ export function openExportRecords(dir: string): ExportRecords {
     async list() {
       const exported = new Map<LogletId, string>();
       for (const name of await readdir(dir).catch(() => [])) {
-        const file = await readFile(join(dir, name), 'utf8').catch(() => '');
+        const file = await readText(join(dir, name)).catch(() => '');
         if (file !== '') exported.set(logletId(name), file);
       }
       return exported;

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { digestOf } from '../core/canonical.ts';
 import { decodeJson, hasLaterVersion } from '../core/codec/chain.ts';
-import { firstProblem, toJson, toJsonPieces } from '../core/codec/common.ts';
+import { firstProblem, toJson, toJsonPieces, UNTIL_FIRST_PROBLEM } from '../core/codec/common.ts';
 import { omitUndefined } from '../core/compare.ts';
 import { refusal } from '../core/errors.ts';
 import { type EvidenceOptions, evidenceOptionsSchema } from '../core/evidence.ts';
@@ -74,7 +74,7 @@ export function decodeSavedPlan<P extends Plan>(
   const outer = decodeJson(trailerSchema, text);
   if (!outer.ok) throw outer.isUnknownVersion ? otherVersion() : badPlan(outer.problem);
   const { evidence, targetMetaStore, fileDigest, ...stored } = outer.value;
-  const plan = schema.safeParse(stored);
+  const plan = schema.safeParse(stored, UNTIL_FIRST_PROBLEM);
   const isIntact = matchesDigests(stored, { evidence, ...omitUndefined({ targetMetaStore }) }, fileDigest);
   if (!plan.success)
     throw isIntact || hasLaterVersion(stored) ? otherVersion() : badPlan(firstProblem(plan.error));

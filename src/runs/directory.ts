@@ -1,11 +1,13 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { replaceFingerprint } from '../config/fingerprint.ts';
 import { DrError } from '../core/errors.ts';
+import { OverLimit } from '../core/limits.ts';
 import { makeDirectory, openForAppending, orMissing, syncDirectory } from '../system/durableFile.ts';
 import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../system/files.ts';
+import { readBytes, readJsonText, readText } from '../system/input.ts';
 import type { Clock, Random } from '../system/ports.ts';
 import {
   createJournal,
@@ -103,8 +105,9 @@ export class RunsDirectory implements RunStore {
 
   async #read(runId: string): Promise<ReturnType<typeof decodeJournal> & { planJson: string }> {
     try {
-      const text = await readFile(this.#journalPath(runId), 'utf8');
-      const planJson = await readText(join(this.#runs, runId, 'plan.json'));
+      // A resumed run truncates the journal by the length of this text, so every byte must count.
+      const text = (await readBytes(this.#journalPath(runId))).toString();
+      const planJson = await readPlanText(join(this.#runs, runId, 'plan.json'));
       const journal = decodeJournal(text, runId);
       if (await this.#isOwn(journal.head)) return { ...journal, planJson };
       throw new DrError('E_WRONG_CLUSTER', {
@@ -132,7 +135,7 @@ export class RunsDirectory implements RunStore {
   async #isOwn({ runId, cluster }: RunHead): Promise<boolean> {
     const { config } = this.#place;
     if (isOfCluster(config, cluster)) return true;
-    const successor = await readFile(join(this.#runs, runId, SUCCESSOR), 'utf8').catch(() => undefined);
+    const successor = await readText(join(this.#runs, runId, SUCCESSOR)).catch(() => undefined);
     return successor !== undefined && isOfCluster(config, { ...cluster, id: successor.trim() });
   }
 
@@ -184,19 +187,16 @@ export async function handOverRuns(
     if (runId === undefined) continue;
     const run = join(dir, 'runs', runId);
     // Another cluster's playbook may hold the lock, and may not have written its journal yet.
-    const journal = await readFile(join(run, 'journal.jsonl'), 'utf8').catch(() => '');
+    const journal = await readText(join(run, 'journal.jsonl')).catch(() => '');
     if (journal !== '' && decodeJournal(journal, runId).head.cluster.id === ids.from)
       await replaceFile(join(run, SUCCESSOR), `${ids.to}\n`);
   }
 }
 
-/**
- * Returns an empty string if the file exceeds the maximum string length, so that the run's journal can still
- * be read.
- */
-async function readText(file: string): Promise<string> {
-  return await readFile(file, 'utf8').catch((error: unknown) => {
-    if (error instanceof RangeError || errorCode(error) === 'ERR_STRING_TOO_LONG') return '';
+/** Returns an empty string if the plan exceeds a limit, so that the run's journal can still be read. */
+async function readPlanText(file: string): Promise<string> {
+  return await readJsonText(file).catch((error: unknown) => {
+    if (error instanceof OverLimit) return '';
     throw error;
   });
 }

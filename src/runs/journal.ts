@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { toJson } from '../core/codec/common.ts';
+import { parseJson } from '../core/codec/json.ts';
 import { DrError, messageOf } from '../core/errors.ts';
 import type { Clock } from '../system/ports.ts';
 
@@ -141,7 +142,7 @@ export function createJournal({ runId, sink, clock, earlier = [] }: JournalOptio
     try {
       const value = await run();
       const at = clock.now();
-      const result = value !== undefined && { result: JSON.parse(toJson(value)) as unknown };
+      const result = value !== undefined && { result: parseJson(toJson(value)) };
       await sink.append({ type: 'done', step, at, ...result });
       reports.set(step, { step, outcome: 'done', startedAt, finishedAt: at });
       return value;

@@ -1,8 +1,11 @@
-import { readdir, readFile, unlink } from 'node:fs/promises';
+import { readdir, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { parseJson } from '../core/codec/json.ts';
 import { DrError } from '../core/errors.ts';
+import { OverLimit } from '../core/limits.ts';
 import { makeDirectory } from '../system/durableFile.ts';
 import { createFile, errorCode } from '../system/files.ts';
+import { readText } from '../system/input.ts';
 import { identifySelf, isAliveIn, type ProcessIdentity } from '../system/processes.ts';
 
 /**
@@ -66,12 +69,13 @@ async function release(directory: string, mine: number): Promise<void> {
 async function livingHolder(directory: string, number: number): Promise<Holder | undefined> {
   if (number === 0) return undefined;
   try {
-    const holder = JSON.parse(await readFile(pathOf(directory, number), 'utf8')) as Partial<Holder>;
+    const holder = parseJson(await readText(pathOf(directory, number))) as Partial<Holder>;
     if (holder.process === undefined || holder.runId === undefined) return undefined;
     return (await isAliveIn(directory, holder.process)) ? (holder as Holder) : undefined;
   } catch (error) {
     // If the file was removed in the meantime, a higher number exists, and the next check will find it.
-    if (errorCode(error) === 'ENOENT' || error instanceof SyntaxError) return undefined;
+    if (errorCode(error) === 'ENOENT' || error instanceof SyntaxError || error instanceof OverLimit)
+      return undefined;
     throw error;
   }
 }

@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
 import { endianness } from 'node:os';
 import { promisify } from 'node:util';
 import { orMissing } from './durableFile.ts';
+import { readText } from './input.ts';
 import { programInPath } from './processes.ts';
 
 /** A TCP connection from 127.0.0.1 to 127.0.0.1. */
@@ -29,7 +29,7 @@ const TABLES = [
 export const checkWithProc: OwnerCheck = async ({ clientPort, serverPort }) => {
   const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0');
   for (const [file, host] of TABLES) {
-    const table = (await readFile(file, 'latin1').catch(orMissing)) ?? '';
+    const table = (await readText(file).catch(orMissing)) ?? '';
     const ends = `: ${host}:${hex(clientPort)} ${host}:${hex(serverPort)} `;
     for (const line of table.split('\n').filter((one) => one.includes(ends))) {
       const [uid, , inode] = line.trim().split(/\s+/).slice(7);

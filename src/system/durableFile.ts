@@ -17,6 +17,7 @@ import {
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { PortError } from '../core/errors.ts';
+import { OverLimit } from '../core/limits.ts';
 
 /** Checks for a file system error with one of these codes, or with any code if none is given. */
 export function isFileError(error: unknown, ...codes: string[]): error is NodeJS.ErrnoException {
@@ -31,7 +32,7 @@ export function orMissing(error: unknown): undefined {
 
 /** Converts a file system error to a `PortError`. Returns any other error unchanged. */
 export function fileFailure(subject: string, error: unknown): unknown {
-  if (!isFileError(error)) return error;
+  if (!isFileError(error) && !(error instanceof OverLimit)) return error;
   const isRefused = isFileError(error, 'EACCES', 'EPERM', 'EROFS');
   const fields = { subject, message: error.message, cause: error };
   return new PortError(isRefused ? 'denied' : 'unavailable', fields);

@@ -1,11 +1,12 @@
 import { randomInt, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 // The claim of a port need not be durable, because it means nothing after a reboot.
-import { mkdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { succeeds } from './durableFile.ts';
+import { readText } from './input.ts';
 
 /** Checks whether a host is reachable only from this machine. Every other host needs TLS and credentials. */
 export function isLoopback(host: string): boolean {
@@ -190,7 +191,7 @@ async function claim(port: number): Promise<boolean> {
  * Falls back to Linux's default on other systems, and if the configured range leaves too few ports below it.
  */
 async function firstOutgoingPort(): Promise<number> {
-  const text = await readFile('/proc/sys/net/ipv4/ip_local_port_range', 'utf8').catch(() => '');
+  const text = await readText('/proc/sys/net/ipv4/ip_local_port_range').catch(() => '');
   const first = Number(text.trim().split(/\s+/)[0]);
   return first > 2 * LOWEST ? first : 32_768;
 }

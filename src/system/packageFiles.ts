@@ -1,5 +1,6 @@
-import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { parseJson } from '../core/codec/json.ts';
+import { readTextSync } from './input.ts';
 
 /** Locates a file of the installed package. This module and every bundle are two levels below its root. */
 export function packagePath(path: string): string {
@@ -7,5 +8,5 @@ export function packagePath(path: string): string {
 }
 
 export function readPackageVersion(): string {
-  return (JSON.parse(readFileSync(packagePath('package.json'), 'utf8')) as { version: string }).version;
+  return (parseJson(readTextSync(packagePath('package.json'))) as { version: string }).version;
 }

@@ -1,12 +1,14 @@
 import { type ChildProcess, execFile, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { access, constants, readFile, statfs } from 'node:fs/promises';
+import { access, constants, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
 import { z } from 'zod';
+import { parseJson } from '../core/codec/json.ts';
 import { fileFailure, isFileError, openForAppending, succeeds } from './durableFile.ts';
 import { errorCode, replaceFile } from './files.ts';
+import { readText } from './input.ts';
 import type { Clock } from './ports.ts';
 import { pollUntil } from './retry.ts';
 
@@ -75,16 +77,13 @@ export async function isAliveIn(directory: string, identity: ProcessIdentity): P
  * anything.
  */
 async function procStat(pid: number): Promise<string[]> {
-  const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
+  const stat = await readText(`/proc/${pid}/stat`);
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
 }
 
 async function startFromProc(pid: number): Promise<string | undefined> {
   try {
-    const [fields, bootId] = await Promise.all([
-      procStat(pid),
-      readFile('/proc/sys/kernel/random/boot_id', 'utf8'),
-    ]);
+    const [fields, bootId] = await Promise.all([procStat(pid), readText('/proc/sys/kernel/random/boot_id')]);
     const [state] = fields;
     const [threads, ticks] = [Number(fields[17]), fields[19]];
     // A zombie has exited but has not been reaped. Its sockets stay open while another of its threads
@@ -165,11 +164,11 @@ async function recordOrKill(child: ChildProcess, file: string): Promise<boolean>
 
 /** Returns the process that `startInBackground` recorded in this file, or `undefined` if there is none. */
 export async function processIn(file: string): Promise<ProcessIdentity | undefined> {
-  const text = await readFile(file, 'utf8').catch((error: unknown) => {
+  const text = await readText(file).catch((error: unknown) => {
     if (isFileError(error, 'ENOENT', 'ENOTDIR')) return undefined;
     throw fileFailure(file, error);
   });
-  return text === undefined ? undefined : processIdentitySchema.parse(JSON.parse(text));
+  return text === undefined ? undefined : processIdentitySchema.parse(parseJson(text));
 }
 
 /** Sends a signal, and returns whether the process existed. Signal 0 only checks that it exists. */

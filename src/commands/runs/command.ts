@@ -81,7 +81,7 @@ const CONSENTED = {
 
 /** `apply FILE`: applies a plan that was saved with `--plan-out`, on this or another machine. */
 export const applyCommand: Command<App> = async (app, [file = '']) => {
-  const saved = decodePlanFile(file, await app.readText(file));
+  const saved = decodePlanFile(file, await app.readJsonText(file));
   const earlier = await findRun(app, saved.plan.planId);
   const kind = await loadKind(saved.plan);
   if (earlier?.isDone && kind.isSingleUse)

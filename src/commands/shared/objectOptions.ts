@@ -1,9 +1,13 @@
 import { z } from 'zod';
 import type { Files } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
+import { UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
+import { parseJson } from '../../core/codec/json.ts';
 import { usageError } from '../../core/errors.ts';
+import { explainLimit } from '../../core/limits.ts';
 import { labelObject, type ObjectId, toObjectId } from '../../core/restate/objects/objectState.ts';
 import { escapeText } from '../../core/restate/objects/objectText.ts';
+import { numberedLines } from '../../core/text.ts';
 import type { AdminClient } from '../../engines/restate/history/adminClient.ts';
 import {
   listKeyedServices,
@@ -43,7 +47,7 @@ export function parseKeyFile(name: string, content: string, scope: string | unde
   const text = content.replace(/^\uFEFF/, '');
   const objects = text.trimStart().startsWith('{')
     ? parseKeyDocument(name, text).map((one) => toObjectId(one.key, one.scope ?? scope))
-    : text.split(/\r?\n/).flatMap((key) => (key === '' ? [] : [toObjectId(key, scope)]));
+    : Array.from(numberedLines(text), ({ line }) => toObjectId(line, scope));
   if (objects.length === 0) throw usageError(`${name} lists no key.`);
   if (objects.some(({ key, scope: own }) => /\p{Surrogate}/u.test(`${key} ${own}`)))
     throw usageError(`A key in ${name} is not valid Unicode.`);
@@ -54,11 +58,11 @@ export function parseKeyFile(name: string, content: string, scope: string | unde
 
 function parseKeyDocument(name: string, text: string): z.infer<typeof keyDocumentSchema> {
   try {
-    return keyDocumentSchema.parse(JSON.parse(text));
-  } catch {
+    return keyDocumentSchema.parse(parseJson(text), UNTIL_FIRST_PROBLEM);
+  } catch (error) {
     throw usageError(
       `${name} is not the JSON result of \`history diff\`, ` +
-        'or of a `history query` that selects service_key.',
+        `or of a \`history query\` that selects service_key.${explainLimit(error)}`,
     );
   }
 }

@@ -50,7 +50,7 @@ async function readCaches(app: Files, locations: readonly string[]) {
   const rejected: RejectedEvidence[] = [];
   for (const location of locations) {
     for (const name of await app.filesAt(location)) {
-      const decoded = decodeAnyRegister(await app.readText(name));
+      const decoded = decodeAnyRegister(await app.readJsonText(name));
       if (decoded.ok) caches.push({ source: 'cache', name, chain: decoded.value });
       else rejected.push({ source: 'cache', name, problem: decoded.problem });
     }

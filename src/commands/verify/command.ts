@@ -63,7 +63,7 @@ const VERDICT_EXIT: Readonly<Record<Verification['verdict'], ExitCode>> = {
 };
 
 async function verifyFile(app: App, file: string): Promise<ExitCode> {
-  const byLog = parseAcked(await app.readText(file), file);
+  const byLog = parseAcked(await app.readJsonText(file), file);
   if (byLog.size === 0) app.reporter.warn(`${file} lists no entries, so this check proves nothing.`);
   const connection = await app.connect();
   const verdicts: AckedVerdict[] = [];

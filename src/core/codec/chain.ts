@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { digestOf } from '../canonical.ts';
 import type { LogId } from '../ids.ts';
-import { LIMITS } from '../limits.ts';
+import { explainLimit, LIMITS, OverLimit } from '../limits.ts';
 import { type Chain, chainDigest, chainProblems, type Segment } from '../native/chain.ts';
 import { toJsonWithChain } from './chainJson.ts';
 import {
@@ -16,6 +16,7 @@ import {
   toJson,
   UNTIL_FIRST_PROBLEM,
 } from './common.ts';
+import { parseJson } from './json.ts';
 import { packChecked, packSegments, unpackSegments } from './packedSegments.ts';
 import { isPlainWithin } from './plainSize.ts';
 import { compiled, isEqual, SameText, shared, sharedById } from './remembered.ts';
@@ -189,7 +190,8 @@ function decodeCompact(text: string): Decoded<Chain> {
 export function decodeSegments(packed: string): Decoded<Chain['segments']> {
   const segments = unpackSegments(packed);
   if (segments === 'unknown version') return UNKNOWN_VERSION;
-  if (segments === 'damaged') return { ok: false, problem: 'Its segments cannot be unpacked.' };
+  if (segments === 'damaged' || segments instanceof OverLimit)
+    return { ok: false, problem: `Its segments cannot be unpacked.${explainLimit(segments)}` };
   return { ok: true, value: segments };
 }
 
@@ -204,7 +206,7 @@ function checkChain(chain: Chain, digest: string): Decoded<Chain> {
  */
 function matchesOwnDigest(text: string): boolean {
   try {
-    const { digest, chain } = JSON.parse(text);
+    const { digest, chain } = parseJson(text) as Record<string, unknown>;
     return digestOf(chain) === digest;
   } catch {
     return false;
@@ -238,9 +240,9 @@ function hasLaterMembers(json: unknown, { issues: [issue] }: z.ZodError): boolea
 export function decodeJson<T>(schema: z.ZodType<T>, text: string, knownVersion = 1): Decoded<T> {
   let json: unknown;
   try {
-    json = JSON.parse(text);
-  } catch {
-    return { ok: false, problem: 'It is not JSON.' };
+    json = parseJson(text);
+  } catch (error) {
+    return { ok: false, problem: error instanceof OverLimit ? error.message : 'It is not JSON.' };
   }
   const parsed = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return { ok: true, value: parsed.data };

@@ -12,7 +12,9 @@ import {
   sequencerSchema,
   snapshotPolicySchema,
   successorRulesSchema,
+  UNTIL_FIRST_PROBLEM,
 } from './common.ts';
+import { parseJson } from './json.ts';
 import { compiled, shared, sharedById } from './remembered.ts';
 import {
   closeRecordSchema,
@@ -89,7 +91,7 @@ export class Descriptors {
     text: string,
     bytes: Uint8Array,
   ): { readonly logletId: LogletId; readonly descriptorDigest: string; readonly state?: LogletState } {
-    const lean = compiled(leanStateSchema).parse(JSON.parse(text));
+    const lean = compiled(leanStateSchema).parse(parseJson(text), UNTIL_FIRST_PROBLEM);
     const { logletId, descriptorDigest: digest } = lean;
     const descriptor = this.#decode(bytes, digest);
     if (descriptor?.logletId !== logletId) return { logletId, descriptorDigest: digest };

@@ -1,17 +1,14 @@
 import { constants, deflateSync, inflateSync } from 'node:zlib';
 import { cachedJson, canonicalJson } from '../canonical.ts';
 import type { NodesetMember } from '../durability.ts';
-import { LIMITS } from '../limits.ts';
+import { INPUT_LIMITS, LIMITS, OverLimit, tooLarge } from '../limits.ts';
 import type { Segment } from '../native/chain.ts';
 import { toJson, UNTIL_FIRST_PROBLEM } from './common.ts';
+import { parseJson } from './json.ts';
 import { mostSegmentBytes } from './plainSize.ts';
 import { compiled, isEqual } from './remembered.ts';
 import { type Columns, columnsSchema, HAS_COLUMN } from './segmentColumns.ts';
 import { segmentSchema } from './shapes.ts';
-
-/** These limit the memory that a small, highly compressed input can claim. Over 600,000 segments fit. */
-const INFLATED_BYTES = 256 * 1024 * 1024;
-const EXPANDED_BYTES = 500 * 1024 * 1024;
 
 /** Collects distinct values, and numbers them in the order of their first use. */
 class Table<T extends object> {
@@ -61,8 +58,8 @@ export function packChecked(segments: readonly Segment[], known: number): string
   const text = JSON.stringify({ ...takeLastRows(columns, added.length), ...placeOf(added) });
   const isSound =
     segments.length <= LIMITS.segmentsPerChain &&
-    Buffer.byteLength(json) <= INFLATED_BYTES &&
-    mostSegmentBytes(segments) <= EXPANDED_BYTES &&
+    Buffer.byteLength(json) <= INPUT_LIMITS.inflatedSegmentsBytes &&
+    mostSegmentBytes(segments) <= INPUT_LIMITS.expandedSegmentsBytes &&
     isEqual(
       decodeColumns(() => text),
       added,
@@ -131,7 +128,7 @@ function toColumns(segments: readonly Segment[]): StoredColumns {
     tables: {
       members: members.values,
       sequencers: sequencers.values,
-      details: JSON.parse(toJson(details.values)),
+      details: parseJson(toJson(details.values)),
     },
   };
 }
@@ -158,18 +155,22 @@ function hasDetails(segment: Members, { value, size }: { value: Members; size: n
  */
 export function unpackSegments(packed: string): Unpacked {
   return decodeColumns(() =>
-    inflateSync(Buffer.from(packed, 'base64'), { maxOutputLength: INFLATED_BYTES }).toString(),
+    inflateSync(Buffer.from(packed, 'base64'), {
+      maxOutputLength: INPUT_LIMITS.inflatedSegmentsBytes,
+    }).toString(),
   );
 }
 
-type Unpacked = Segment[] | 'damaged' | 'unknown version';
+type Unpacked = Segment[] | 'damaged' | 'unknown version' | OverLimit;
 
 function decodeColumns(read: () => string): Unpacked {
   try {
-    const columns = compiled(columnsSchema).safeParse(JSON.parse(read()), UNTIL_FIRST_PROBLEM);
+    const columns = compiled(columnsSchema).safeParse(parseJson(read()), UNTIL_FIRST_PROBLEM);
     return columns.success ? toSegments(columns.data) : 'unknown version';
-  } catch {
-    return 'damaged';
+  } catch (error) {
+    if ((error as { code?: unknown }).code === 'ERR_BUFFER_TOO_LARGE')
+      return tooLarge(INPUT_LIMITS.inflatedSegmentsBytes, 'Their text');
+    return error instanceof OverLimit ? error : 'damaged';
   }
 }
 
@@ -205,9 +206,10 @@ function toSegments({ tables, ...columns }: Columns): Segment[] {
     if (copies.length > 0) segment.copies = membersAt(copies);
     return segment;
   });
-  if (mostSegmentBytes(segments) > EXPANDED_BYTES) throw new RangeError('too large');
+  if (mostSegmentBytes(segments) > INPUT_LIMITS.expandedSegmentsBytes)
+    throw tooLarge(INPUT_LIMITS.expandedSegmentsBytes, 'The chain');
   // The last segment has the highest index and positions, so this checks the limits of all segments.
-  compiled(segmentSchema).parse(JSON.parse(toJson(segments.at(-1))));
+  compiled(segmentSchema).parse(parseJson(toJson(segments.at(-1))));
   return segments;
 }
 

@@ -8,7 +8,7 @@ import type { CertificateValidity } from '../../core/certificates.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { listOf } from '../../core/text.ts';
 import { formatServer, isZooKeeperUrl, parseZooKeeperUrl } from '../../log/zookeeper/address.ts';
-import { readSecretFile } from '../../system/secretFile.ts';
+import { readSecretFile } from '../../system/input.ts';
 import { credentialsIn } from './credentials.ts';
 
 /** A group of servers, and the files with which this machine connects to them. */

@@ -8,9 +8,9 @@ import type { EtcdMetaStoreOptions } from '../../log/metastore/etcd/etcdMetaStor
 import type { ZooKeeperMetaStoreOptions } from '../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
 import type { DigestAuth } from '../../log/zookeeper/credentials.ts';
 import { filesNow } from '../../system/files.ts';
+import { readSecretFile } from '../../system/input.ts';
 import { isOverheard } from '../../system/network.ts';
 import type { Reporter } from '../../system/ports.ts';
-import { readSecretFile } from '../../system/secretFile.ts';
 
 export const NOT_CONTACTED = 'The cluster was not contacted.';
 

@@ -1,5 +1,6 @@
 import { posix } from 'node:path';
 import { z } from 'zod';
+import { parseJson } from '../../core/codec/json.ts';
 import { isPortError, PortError } from '../../core/errors.ts';
 import { GRACE_SECONDS, type HostDriver, type HostedServer } from './driver.ts';
 import type { Runner } from './runner.ts';
@@ -36,7 +37,7 @@ export async function inspectContainer(run: Runner, server: HostedServer): Promi
     },
   );
   try {
-    return z.tuple([containerSchema]).parse(JSON.parse(output))[0];
+    return z.tuple([containerSchema]).parse(parseJson(output))[0];
   } catch {
     // The output is not quoted, because it includes the container's environment.
     throw refusal(server, 'the output of `docker container inspect` has an unknown format');

@@ -1,7 +1,8 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { createReadStream } from 'node:fs';
-import type { Readable } from 'node:stream';
+import { type Readable, Writable } from 'node:stream';
 import { PortError } from '../../core/errors.ts';
+import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
 import type { Streams } from './driver.ts';
 
 export interface Outcome {
@@ -32,9 +33,9 @@ export async function runProgram(
   const timer = setTimeout(() => child.kill('SIGKILL'), COMMAND_TIMEOUT_MS);
   // The program may exit without reading its input. Its exit code reports the failure.
   child.stdin.on('error', () => {}).end(input);
-  const stdout = collect(child.stdout);
+  const stdout = collect(child, child.stdout);
   try {
-    return { ...(await watchProgram(child, program)), stdout: stdout() };
+    return { ...(await watchProgram(child, program)), stdout: stdout.text(program) };
   } finally {
     clearTimeout(timer);
   }
@@ -45,23 +46,49 @@ async function watchProgram(
   child: ChildProcessWithoutNullStreams,
   program: string,
 ): Promise<Omit<Outcome, 'stdout'>> {
-  const stderr = collect(child.stderr);
-  try {
-    const code = await new Promise<number | null>((resolve, reject) => {
-      child.once('exit', resolve).once('error', reject);
+  const stderr = collect(child, child.stderr);
+  const code = await new Promise<number | null>((resolve, reject) => {
+    child.once('exit', resolve).once('error', (cause: NodeJS.ErrnoException) => {
+      const message = `cannot run the program (${cause.code})`;
+      reject(new PortError('notFound', { subject: program, message, cause }));
     });
-    await Promise.all([drain(child.stdout), drain(child.stderr)]);
-    return { code, stderr: stderr() };
-  } catch (cause) {
-    const message = `cannot run the program (${(cause as NodeJS.ErrnoException).code})`;
-    throw new PortError('notFound', { subject: program, message, cause });
-  }
+  });
+  await Promise.all([drain(child.stdout), drain(child.stderr)]);
+  return { code, stderr: stderr.text(program) };
 }
 
-function collect(pipe: Readable): () => string {
-  const chunks: Buffer[] = [];
-  pipe.on('data', (chunk) => chunks.push(chunk));
-  return () => Buffer.concat(chunks).toString();
+function collect(child: ChildProcessWithoutNullStreams, pipe: Readable): OutputCollector {
+  const collector = new OutputCollector(() => {
+    child.kill('SIGKILL');
+    pipe.destroy();
+  });
+  pipe.on('data', (chunk) => collector.write(chunk));
+  return collector;
+}
+
+/** Holds what a program prints, and calls `stop` if that exceeds the limit. */
+export class OutputCollector extends Writable {
+  readonly #stop: () => void;
+  readonly #chunks: Buffer[] = [];
+  #bytes = 0;
+
+  constructor(stop: () => void) {
+    super();
+    this.#stop = stop;
+  }
+
+  override _write(chunk: Buffer, _: BufferEncoding, done: () => void): void {
+    this.#bytes += chunk.length;
+    if (this.#bytes > INPUT_LIMITS.programOutputBytes) this.#stop();
+    else this.#chunks.push(chunk);
+    done();
+  }
+
+  text(subject: string): string {
+    if (this.#bytes <= INPUT_LIMITS.programOutputBytes) return Buffer.concat(this.#chunks).toString();
+    const { message } = tooLarge(INPUT_LIMITS.programOutputBytes, 'its output');
+    throw new PortError('outcomeUnknown', { subject, message, isTransient: false });
+  }
 }
 
 /**
@@ -140,7 +167,8 @@ export async function runStreamedShell(
     input.pipe(child.stdin);
   };
   const awaitMarker = (chunk: Buffer): void => {
-    greeting = Buffer.concat([greeting, chunk]);
+    // The marker may span two chunks. Nothing before it is needed.
+    greeting = Buffer.concat([greeting.subarray(-marker.length), chunk]);
     const at = greeting.indexOf(marker);
     if (at < 0) return;
     child.stdout.off('data', awaitMarker);

@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { decodeJson } from '../../core/codec/chain.ts';
 import { DrError, PortError } from '../../core/errors.ts';
 import { handOver } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
+import { readText } from '../../system/input.ts';
 import type { Clock } from '../../system/ports.ts';
 import {
   endProcess,
@@ -112,7 +113,7 @@ export async function sweep(clock: Clock, dir: string): Promise<void> {
   const names = await readdir(dir, { recursive: true }).catch(() => [] as string[]);
   for (const name of names.filter((one) => one.endsWith(MARK))) {
     const path = join(dir, name);
-    const mark = decodeJson(markSchema, await readFile(path, 'utf8').catch(() => ''));
+    const mark = decodeJson(markSchema, await readText(path).catch(() => ''));
     if (!mark.ok || (await processState(mark.value.tool)) !== 'gone') continue;
     await endProcess(mark.value.etcd, clock);
     await rm(path, { force: true });

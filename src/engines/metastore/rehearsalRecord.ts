@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { AnyConfig } from '../../config/config.ts';
 import { tryDecodeJson } from '../../core/codec/chain.ts';
 import { isFileError } from '../../system/durableFile.ts';
 import { replaceFileAt } from '../../system/files.ts';
+import { readText } from '../../system/input.ts';
 
 export const rehearsalOutcomeSchema = z.enum(['passed', 'passed with warnings', 'failed']);
 
@@ -31,7 +31,7 @@ type LastRehearsal = z.infer<typeof recordSchema> & { readonly hasSameSettings: 
 /** Returns `undefined` if this state directory has seen no rehearsal. */
 export async function readRehearsal(config: Site): Promise<LastRehearsal | 'unreadable' | undefined> {
   try {
-    const record = tryDecodeJson(recordSchema, await readFile(recordFile(config), 'utf8'));
+    const record = tryDecodeJson(recordSchema, await readText(recordFile(config)));
     if (record === undefined) return 'unreadable';
     return { ...record, hasSameSettings: record.settings === digestSettings(config) };
   } catch (error) {

@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { plural } from '../../core/text.ts';
 import { openLog } from '../../engines/native/connection.ts';
 import { type AckedEntry, parseAcked, verifyAcked } from '../../engines/native/verify/verifyAcked.ts';
+import { readText } from '../../system/input.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { pollUntil } from '../../system/retry.ts';
 import { memberIds, paths } from '../sandbox/layout.ts';
@@ -219,5 +219,5 @@ export function loadOptions({ app, access, logId }: Scene) {
 /** Returns the entries that were acknowledged so far, in the order of their acknowledgement. */
 async function acknowledged({ access, logId }: Scene): Promise<readonly AckedEntry[]> {
   const file = paths.acked(access.sandbox.dir);
-  return parseAcked(await readFile(file, 'utf8'), file).get(logId) ?? [];
+  return parseAcked(await readText(file), file).get(logId) ?? [];
 }

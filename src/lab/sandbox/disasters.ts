@@ -1,9 +1,11 @@
-import { cp, open, readFile, rm } from 'node:fs/promises';
+import { cp, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parse, stringify } from 'yaml';
+import { stringify } from 'yaml';
+import { parseYaml } from '../../config/yaml.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { DrError } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import { INPUT_LIMITS } from '../../core/limits.ts';
 import { type Entry, lastSegment } from '../../core/native/chain.ts';
 import type { LogletState } from '../../core/native/logletState.ts';
 import { logContext, requireRegister } from '../../engines/native/cluster.ts';
@@ -12,6 +14,7 @@ import { reconfigure } from '../../log/client/reconfigure/reconfigure.ts';
 import { openStore, openStoreReadOnly, owner, ownership } from '../../log/server/lmdb/open.ts';
 import { exists } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
+import { readBytes, readText } from '../../system/input.ts';
 import { systemRandom } from '../../system/machine.ts';
 import { freePorts } from '../../system/network.ts';
 import { withMethods } from '../../system/ports.ts';
@@ -84,7 +87,7 @@ async function oldestEntries(dataDir: string, logId: LogId, count: number): Prom
  * it.
  */
 async function flipBits(dataFile: string, entries: readonly Entry[]): Promise<Position[]> {
-  const bytes = await readFile(dataFile);
+  const bytes = await readBytes(dataFile, INPUT_LIMITS.objectBytes);
   const file = await open(dataFile, 'r+');
   try {
     for (const { payload } of entries)
@@ -121,7 +124,7 @@ export async function serveCopy(access: SandboxAccess): Promise<CopiedMetaStore>
     ready: () => answers(`${url}/v1/health`),
   });
   const config = paths.otherConfig(sandbox.dir);
-  const settings = parse(await readFile(paths.config(sandbox.dir), 'utf8')) as Record<string, unknown>;
+  const settings = parseYaml(await readText(paths.config(sandbox.dir))) as Record<string, unknown>;
   await replaceFile(
     config,
     stringify({ ...settings, metaStore: { kind: 'file', endpoints: [url] }, stateDir: 'state-other' }),

@@ -1,9 +1,11 @@
 import { request } from 'undici';
 import { z } from 'zod';
+import { parseJson } from '../../core/codec/json.ts';
 import { DrError, messageOf } from '../../core/errors.ts';
 import { initialCluster, memberFlags } from '../../engines/metastore/etcd/options.ts';
 import { cleanEnvironment } from '../../engines/metastore/etcd/private/programs.ts';
 import { exists } from '../../system/durableFile.ts';
+import { readReplyText } from '../../system/input.ts';
 import type { Clock } from '../../system/ports.ts';
 import { programInPath } from '../../system/processes.ts';
 import { retry } from '../../system/retry.ts';
@@ -163,7 +165,7 @@ async function call({ port }: EtcdMember, what: 'list' | 'add' | 'remove', body:
     headersTimeout: REJOIN_ASK_MS,
     bodyTimeout: REJOIN_ASK_MS,
   });
-  const text = await answer.body.text();
+  const text = await readReplyText(answer.body);
   if (answer.statusCode !== 200) throw new Error(`etcd answered ${answer.statusCode}: ${text.slice(0, 300)}`);
-  return memberListSchema.parse(JSON.parse(text));
+  return memberListSchema.parse(parseJson(text));
 }

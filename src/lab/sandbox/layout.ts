@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { decodeJson } from '../../core/codec/chain.ts';
 import { shellText } from '../../core/commandLine.ts';
@@ -6,6 +5,7 @@ import { zoneOf } from '../../core/durability.ts';
 import { DrError } from '../../core/errors.ts';
 import { makeDirectory } from '../../system/durableFile.ts';
 import { replaceFile } from '../../system/files.ts';
+import { readText } from '../../system/input.ts';
 import type { Clock } from '../../system/ports.ts';
 import { type SandboxState, sandboxStateSchema } from './results.ts';
 
@@ -45,7 +45,7 @@ export const paths = {
 /** Throws `E_USAGE` when there is no sandbox in the directory. */
 export async function openSandbox(directory: string): Promise<Sandbox> {
   const dir = resolve(directory);
-  const text = await readFile(paths.state(dir), 'utf8').catch((cause: unknown) => {
+  const text = await readText(paths.state(dir)).catch((cause: unknown) => {
     throw new DrError('E_USAGE', {
       message: `There is no sandbox in ${dir}. Nothing was done.`,
       hint: `Make one with \`vlog-dr sandbox up --dir ${shellText([directory])}\`.`,

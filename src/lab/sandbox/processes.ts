@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { request } from 'undici';
 import { DrError } from '../../core/errors.ts';
 import { isMajority } from '../../core/placement/tolerance.ts';
+import { readText } from '../../system/input.ts';
 import { LocalProcesses } from '../../system/localProcesses.ts';
 import { BIN } from '../../system/machine.ts';
 import type { Clock } from '../../system/ports.ts';
@@ -68,7 +68,7 @@ export async function answers(url: string): Promise<boolean> {
 
 async function failedStart(dir: string, id: string, what: string): Promise<DrError> {
   const file = paths.output(dir, id);
-  const message = (await readFile(file, 'utf8').catch(() => '')).trim().split('\n').slice(-6).join('\n');
+  const message = (await readText(file).catch(() => '')).trim().split('\n').slice(-6).join('\n');
   return new DrError('E_UNREACHABLE', {
     message: `${id} ${what}. Its data directory is unchanged.${message === '' ? '' : `\n${message}`}`,
     hint: `Its output is in ${file}.`,

@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError, isFailure, PortError } from '../../core/errors.ts';
+import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
 import {
   errorCodes,
   explainClosedConnection,
@@ -52,6 +53,8 @@ export interface Call {
   readonly timeoutFactor?: number;
   /** Whether a server with call streams accepts the call on one. */
   readonly isStreamable?: boolean;
+  /** Overrides the limit on the size of the response. */
+  readonly replyBytes?: number;
 }
 
 export interface Reply {
@@ -117,6 +120,8 @@ export class Connection {
     const stopWatching = watch?.(() => timer?.refresh());
     return new Promise<Reply>((resolve, reject) => {
       const chunks: Buffer[] = [];
+      const limit = call.replyBytes ?? INPUT_LIMITS.replyBytes;
+      let bytes = 0;
       let status = 0;
       let sending: Dispatcher.DispatchController | undefined;
       let late: Error | undefined;
@@ -136,9 +141,11 @@ export class Connection {
           this.#hasAnswered = true;
           status = statusCode;
         },
-        onResponseData: (_, chunk) => {
+        onResponseData: (controller, chunk) => {
           timer?.refresh();
-          chunks.push(chunk);
+          bytes += chunk.length;
+          if (bytes > limit) controller.abort(tooLarge(limit, 'The reply'));
+          else chunks.push(chunk);
         },
         onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
         onResponseError: (_, error) => reject(this.#explainHangUp(call, error)),
@@ -238,13 +245,10 @@ export function toFailure(call: Call, error: unknown): PortError | DrError {
   return new PortError(failure, { subject, message, cause: error });
 }
 
-/** A line longer than the largest chain is an attack or a fault. */
-const LONGEST_LINE = 512 * 1024 * 1024;
-
 /** Splits a stream into lines. A final line without a newline was truncated, so it is dropped. */
 export async function* splitLines(
   chunks: AsyncIterable<Uint8Array>,
-  longest = LONGEST_LINE,
+  longest: number = INPUT_LIMITS.replyBytes,
 ): AsyncIterable<string> {
   const decoder = new TextDecoder();
   let parts: string[] = [];
@@ -253,7 +257,7 @@ export async function* splitLines(
     const [head = '', ...rest] = decoder.decode(bytes, { stream: true }).split('\n');
     parts.push(head);
     length += head.length;
-    if (length > longest) throw new Error(`a line is longer than ${longest} characters`);
+    if (length > longest) throw tooLarge(longest, 'A line of the reply');
     if (rest.length === 0) continue;
     yield parts.join('');
     yield* rest.slice(0, -1);

@@ -1,8 +1,11 @@
 import { z } from 'zod';
 import { tryDecodeJson } from '../../core/codec/chain.ts';
+import { UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
+import { parseJson } from '../../core/codec/json.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { messageOf, PortError, UnexpectedReply } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
+import { readReplyText } from '../../system/input.ts';
 import { describeBareStatus, isBackendDown } from '../../system/network.ts';
 import type { Answer } from '../logServer.ts';
 import { errorBodySchema, refusedSchema } from '../wire/logServer.ts';
@@ -129,7 +132,7 @@ export class Transport {
     try {
       await this.#checkVersion(call, this.#connection);
       const { statusCode, body } = await this.#connection.request(call);
-      if (statusCode !== 200) throw refused(call, statusCode, await body.text());
+      if (statusCode !== 200) throw refused(call, statusCode, await readReplyText(body));
       return this.#chunks(call, body);
     } catch (error) {
       throw this.#failed(call, error);
@@ -284,7 +287,7 @@ export function decode<T>(call: Call, schema: z.ZodType<T>, reply: Reply): T {
   const text = reply.body.toString();
   try {
     const uses = Math.ceil(text.length / CHARS_PER_USE);
-    return compiled(schema, uses).parse(JSON.parse(text));
+    return compiled(schema, uses).parse(parseJson(text), UNTIL_FIRST_PROBLEM);
   } catch (error) {
     throw broken(call, describeError(error));
   }

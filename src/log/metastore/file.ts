@@ -1,5 +1,5 @@
-import { readFileSync, statSync } from 'node:fs';
-import { readdir, readFile, unlink } from 'node:fs/promises';
+import { statSync } from 'node:fs';
+import { readdir, unlink } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
 import {
   decodeJson,
@@ -27,6 +27,7 @@ import {
   temporaryName,
 } from '../../system/durableFile.ts';
 import { roomAt } from '../../system/files.ts';
+import { readText, readTextSync } from '../../system/input.ts';
 import type { CompareAndSetOutcome, MetaStore, MetaStoreHealth } from '../metaStore.ts';
 import { holds, indexAfter } from './sameCluster.ts';
 
@@ -159,9 +160,7 @@ class FileMetaStore implements MetaStore {
     assertExists(this.#dir);
     const dir = restorePath(this.#dir);
     const revision = await highestRevision(dir, 0);
-    return revision === 0
-      ? { revision }
-      : { revision, text: await readFile(revisionPath(dir, revision), 'utf8') };
+    return revision === 0 ? { revision } : { revision, text: await readText(revisionPath(dir, revision)) };
   }
 
   async health(): Promise<MetaStoreHealth> {
@@ -254,7 +253,7 @@ function formerIdName(clusterId: ClusterId): string {
 
 async function readIdentity(dir: string): Promise<ClusterId | undefined> {
   if (!(await namesIn(dir)).includes('metastore.json')) return undefined;
-  const decoded = decodeJson(metaStoreIdentitySchema, await readFile(identityPath(dir), 'utf8'));
+  const decoded = decodeJson(metaStoreIdentitySchema, await readText(identityPath(dir)));
   if (decoded.ok) return decoded.value.clusterId;
   throw new PortError('corrupt', {
     subject: `MetaStore ${dir}`,
@@ -337,7 +336,7 @@ function isThere(path: string): boolean {
 /** Throws if the value fails its check. It never falls back to an older value. */
 async function readRevision(register: string, logId: LogId, revision: number): Promise<Chain> {
   const path = revisionPath(register, revision);
-  const decoded = decodeRegister(logId, readFileSync(path, 'utf8'));
+  const decoded = decodeRegister(logId, readTextSync(path));
   if (decoded.ok) return decoded.value;
   if (decoded.isUnknownVersion) throw new UnknownVersion(`register of log ${logId}`);
   throw new PortError('corrupt', {

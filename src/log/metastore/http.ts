@@ -19,8 +19,10 @@ import {
   UnknownVersion,
 } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
+import { INPUT_LIMITS } from '../../core/limits.ts';
 import type { Chain, ChainIdentity } from '../../core/native/chain.ts';
 import type { RegisterLimit } from '../../core/native/registerSize.ts';
+import { readReplyText } from '../../system/input.ts';
 import { describeBareStatus, isBackendDown } from '../../system/network.ts';
 import { type BatchedCall, batchCalls } from '../http/batchedCalls.ts';
 import {
@@ -160,7 +162,12 @@ export class HttpMetaStore implements MetaStore {
   }
 
   #batched(name: string, { changes }: { readonly changes: boolean }): BatchedCall {
-    const batch = { subject: name, path: `/v1/batch/${name}`, changes };
+    const batch = {
+      subject: name,
+      path: `/v1/batch/${name}`,
+      changes,
+      replyBytes: INPUT_LIMITS.batchReplyBytes,
+    };
     const send = async (call: Call): Promise<Reply> => {
       const reply = await this.#send(call);
       if (call.path !== batch.path || reply.status === 200) return reply;
@@ -174,7 +181,8 @@ export class HttpMetaStore implements MetaStore {
     try {
       await this.#checkVersion(call);
       const response = await this.#connection.request(call);
-      if (response.statusCode !== 200) throw refused(call, response.statusCode, await response.body.text());
+      if (response.statusCode !== 200)
+        throw refused(call, response.statusCode, await readReplyText(response.body));
       for await (const text of splitLines(response.body)) {
         const line = decodeJson(chainLineSchema, text);
         if (!line.ok) throw broken(call, line.problem);

@@ -4,10 +4,12 @@ import { z } from 'zod';
 import { compareAndSetRequestSchema, type failureReplySchema } from '../../core/codec/chain.ts';
 import { toJsonWithChain } from '../../core/codec/chainJson.ts';
 import { firstProblem, logIdSchema, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
+import { parseJson } from '../../core/codec/json.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { chainIdentitySchema } from '../../core/codec/shapes.ts';
 import { DrError, PortError, UnknownVersion } from '../../core/errors.ts';
 import type { LogId } from '../../core/ids.ts';
+import { INPUT_LIMITS } from '../../core/limits.ts';
 import { type Chain, type ChainIdentity, chainProblems, identityOf } from '../../core/native/chain.ts';
 import type { CompareAndSetOutcome, MetaStore } from '../metaStore.ts';
 import type { Outcome } from '../serving/access.ts';
@@ -34,8 +36,6 @@ export interface MetaStoreServer {
   stop(): Promise<void>;
 }
 
-/** Room for a chain of some 250,000 segments. */
-const BODY_BYTES = 256 * 1024 * 1024;
 const JOINED_CHARS = 128 * 1024;
 
 /**
@@ -46,7 +46,7 @@ export async function startMetaStoreServer(options: MetaStoreServerOptions): Pro
   const server = newHttpServer(options, {
     name: 'MetaStore',
     harm: 'rewrite every chain',
-    bodyLimit: BODY_BYTES,
+    bodyLimit: INPUT_LIMITS.metaStoreRequestBytes,
     failureReply,
   });
   addRoutes(server, options.store);
@@ -146,7 +146,7 @@ export function parseAfter(request: FastifyRequest): ChainIdentity | undefined {
   const { after } = parsed(historyQuerySchema, request.query);
   if (after === undefined) return undefined;
   try {
-    return parsed(chainIdentitySchema, JSON.parse(after));
+    return parsed(chainIdentitySchema, parseJson(after));
   } catch {
     throw new BadRequest('`after` is not the identity of a chain.');
   }

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify';
 import { Counter, Gauge, Registry } from 'prom-client';
 import type { Incarnation, ServerId, StoreId } from '../../core/ids.ts';
+import { INPUT_LIMITS } from '../../core/limits.ts';
 import { newHttpServer, type Serving } from '../serving/httpServer.ts';
 import type { BatchObserver } from './groupCommit.ts';
 import { addRoutes, failureReply } from './http/routes.ts';
@@ -26,7 +27,7 @@ export async function startLogServer(options: LogServerOptions): Promise<Running
   const server = newHttpServer(options, {
     name: `LogServer ${options.serverId}`,
     harm: 'seal and rewrite logs',
-    bodyLimit: 1024 * 1024,
+    bodyLimit: INPUT_LIMITS.logServerRequestBytes,
     failureReply,
   });
   const store = await openStore(options);

@@ -3,9 +3,11 @@ import { type IncomingMessage, STATUS_CODES } from 'node:http';
 import { type AddressInfo, connect } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket, Server as TlsServer } from 'node:tls';
-import { type FastifyInstance, type FastifyReply, fastify } from 'fastify';
+import { errorCodes, type FastifyInstance, type FastifyReply, type FastifyRequest, fastify } from 'fastify';
 import { toJson } from '../../core/codec/common.ts';
+import { parseRequestJson } from '../../core/codec/json.ts';
 import { DrError, type PortFailure } from '../../core/errors.ts';
+import { OverLimit } from '../../core/limits.ts';
 import { isLoopback } from '../../system/network.ts';
 import type { Clock } from '../../system/ports.ts';
 import { rest } from '../../system/retry.ts';
@@ -166,13 +168,13 @@ function newFastify({ tls }: Serving, { bodyLimit, failureReply }: Kind): Fastif
   } as const;
   const http = { maxHeaderSize: 16 * 1024, headersTimeout: 30_000, IncomingMessage: StreamAwareRequest };
   const server = tls === undefined ? fastify({ ...common, http }) : overTls(tls, { ...common, https: http });
-  server.setErrorHandler((error, _, reply) => fail(error, reply));
+  server.setErrorHandler((error, request, reply) => fail(nameLimit(error, request), reply));
   server.setNotFoundHandler(() => {
     throw noSuchRoute();
   });
   server.removeContentTypeParser(['text/plain', 'application/json']);
   server.addContentTypeParser('application/json', { parseAs: 'string' }, async (_: unknown, body: unknown) =>
-    parsedJson(String(body)),
+    parseBody(String(body)),
   );
   return server;
 }
@@ -300,61 +302,19 @@ export const STATUS: Readonly<Record<PortFailure, number>> = {
   outcomeUnknown: 504,
 };
 
-/**
- * No valid request is nested more deeply, or has shorter values on average. Any other document is meaningless
- * here, and costs a multiple of its size to parse.
- */
-const DEEPEST = 32;
-const SHORTEST_BYTES = 3;
-/** A document up to this size is exempt from the check on value length. */
-const SHORT_BYTES = 4_096;
+/** The framework's error for a large body does not say what the limit is. */
+function nameLimit(error: unknown, { routeOptions }: FastifyRequest): unknown {
+  if (!(error instanceof errorCodes.FST_ERR_CTP_BODY_TOO_LARGE)) return error;
+  error.message = `The request is larger than ${routeOptions.bodyLimit} bytes.`;
+  return error;
+}
 
-/**
- * Parses a request body as JSON, but first rejects one that would be disproportionately expensive to parse.
- */
-function parsedJson(text: string): unknown {
-  const { values, depth } = measureJson(text);
-  if (depth > DEEPEST) throw new BadRequest(`The request is nested more than ${DEEPEST} levels deep.`);
-  if (text.length > SHORT_BYTES && values * SHORTEST_BYTES > text.length)
-    throw new BadRequest(
-      `The request has ${values} values in ${text.length} bytes, which is more than any valid request.`,
-    );
+function parseBody(text: string): unknown {
   try {
-    return JSON.parse(text);
-  } catch {
-    throw new BadRequest('The request is not JSON.');
+    return parseRequestJson(text);
+  } catch (error) {
+    throw new BadRequest(
+      error instanceof OverLimit ? `The request was refused. ${error.message}` : 'The request is not JSON.',
+    );
   }
 }
-
-/**
- * Estimates the number of values by counting arrays, objects and commas. It stops once the depth exceeds
- * `DEEPEST`.
- */
-function measureJson(text: string): { readonly values: number; readonly depth: number } {
-  let values = 0;
-  let depth = 0;
-  for (let index = 0; index < text.length && depth <= DEEPEST; index += 1) {
-    const character = text.charCodeAt(index);
-    if (character === QUOTE) index = findClosingQuote(text, index);
-    else if (character === COMMA) values += 1;
-    else if (character === OPEN_LIST || character === OPEN_OBJECT) {
-      values += 1;
-      depth += 1;
-    } else if (character === CLOSE_LIST || character === CLOSE_OBJECT) depth -= 1;
-  }
-  return { values, depth };
-}
-
-/** A quote is escaped if an odd number of backslashes precede it. */
-function findClosingQuote(text: string, opening: number): number {
-  for (let at = text.indexOf('"', opening + 1); at >= 0; at = text.indexOf('"', at + 1)) {
-    let backslashes = 0;
-    while (text.charCodeAt(at - backslashes - 1) === BACKSLASH) backslashes += 1;
-    if (backslashes % 2 === 0) return at;
-  }
-  return text.length;
-}
-
-const [QUOTE, COMMA, BACKSLASH, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [
-  0x22, 0x2c, 0x5c, 0x5b, 0x5d, 0x7b, 0x7d,
-];

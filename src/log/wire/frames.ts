@@ -1,10 +1,11 @@
-import { crc32c, toDataView, toJson } from '../../core/codec/common.ts';
+import { crc32c, toDataView, toJson, UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
 import type { Descriptors } from '../../core/codec/descriptor.ts';
+import { parseJson } from '../../core/codec/json.ts';
 import { compiled } from '../../core/codec/remembered.ts';
 import { logletStateSchema } from '../../core/codec/shapes.ts';
 import { PortError } from '../../core/errors.ts';
 import { type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
-import { LIMITS } from '../../core/limits.ts';
+import { INPUT_LIMITS, LIMITS } from '../../core/limits.ts';
 import type { Entry } from '../../core/native/chain.ts';
 import type { LogletState } from '../../core/native/logletState.ts';
 import type { InventoryItem } from '../logServer.ts';
@@ -149,8 +150,6 @@ export interface StoredLoglet {
 const HEAD_BYTES = 9;
 const ITEM = 1;
 const LOGLET = 2;
-/** A record that is longer is an attack or a fault. */
-const RECORD_BYTES_LIMIT = 16 * 1024 * 1024;
 
 /** Encodes any inventory item other than a loglet. */
 export function encodeInventoryItem(item: object): Buffer {
@@ -190,12 +189,16 @@ export async function* splitRecords(chunks: AsyncIterable<Uint8Array>): AsyncIte
 function endOf(bytes: Buffer, at: number): number | undefined {
   if (at + HEAD_BYTES > bytes.length) return undefined;
   const length = bytes.readUInt32BE(at + 1);
-  if (length > RECORD_BYTES_LIMIT) throw brokenInventory(`a record of ${length} bytes is too large`);
+  if (length > INPUT_LIMITS.inventoryRecordBytes)
+    throw brokenInventory(
+      `a record of ${length} bytes is too large (the limit is ${INPUT_LIMITS.inventoryRecordBytes})`,
+    );
   return at + HEAD_BYTES + length;
 }
 
 export function decodeItem({ kind, body }: InventoryRecord, descriptors: Descriptors): InventoryItem {
-  if (kind === ITEM) return compiled(inventoryItemSchema).parse(JSON.parse(body.toString()));
+  if (kind === ITEM)
+    return compiled(inventoryItemSchema).parse(parseJson(body.toString()), UNTIL_FIRST_PROBLEM);
   if (kind !== LOGLET || body.length < 4) throw brokenInventory(`a record has the unknown kind ${kind}`);
   const split = 4 + body.readUInt32BE(0);
   const { state, logletId, descriptorDigest } = descriptors.copy(

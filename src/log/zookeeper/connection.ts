@@ -2,6 +2,7 @@ import type { Socket } from 'node:net';
 import { ACL, type Client, createClient, Id, Permission, type Stat } from 'node-zookeeper-client';
 import { toBuffer } from '../../core/codec/common.ts';
 import { messageOf } from '../../core/errors.ts';
+import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
 import { errorCodes, explainClosedConnection, isClosedConnection, tlsFailure } from '../../system/network.ts';
 import type { ZooKeeperServer } from './address.ts';
 import { type DigestAuth, formatDigestId } from './credentials.ts';
@@ -21,6 +22,8 @@ export interface ConnectionOptions {
 /** The internals of node-zookeeper-client that this file relies on. package.json pins its version. */
 interface ConnectionManager {
   socket: Socket;
+  /** The start of an incomplete reply, which begins with its length. */
+  readonly pendingBuffer?: Buffer | null;
   setState(state: number): void;
   onSocketConnected(): void;
   onSocketData(chunk: Buffer): void;
@@ -75,6 +78,7 @@ export class Connection {
     socket.on('data', (chunk: Buffer) => {
       try {
         manager.onSocketData(chunk);
+        assertReplyFits(manager);
       } catch (error) {
         // The library throws on malformed replies and on error codes that are newer than itself.
         const { reason, isDenied } = explainUndecoded(messageOf(error));
@@ -210,4 +214,10 @@ function convertStat(stat: Stat): ZnodeStat {
     mtime: Number(stat.mtime.readBigInt64BE()),
     dataLength: stat.dataLength,
   };
+}
+
+/** The library would wait for a reply of any length, and copies all of it for each chunk. */
+function assertReplyFits({ pendingBuffer: start }: ConnectionManager): void {
+  if (start && start.length >= 4 && start.readUInt32BE(0) > INPUT_LIMITS.replyBytes)
+    throw tooLarge(INPUT_LIMITS.replyBytes);
 }

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { DrError, reasonOf } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
-import { readSecretFile } from '../../system/secretFile.ts';
+import { readSecretFile } from '../../system/input.ts';
 
 /** The credentials for ZooKeeper's `digest` authentication scheme. */
 export interface DigestAuth {

@@ -165,11 +165,11 @@ class AzureClient implements BucketClient {
 
   read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined> {
     return this.#unlessMissing(async () => {
-      const { readableStreamBody: body } = await this.#container
+      const { readableStreamBody: body, contentLength = 0 } = await this.#container
         .getBlobClient(name)
         .download(range?.from, range?.length, { abortSignal: attempt.signal, maxRetryRequests: 0 });
       if (body === undefined) throw new Error('the response has no body');
-      return Buffer.concat(await readChunks(body, attempt));
+      return Buffer.concat(await readChunks(body, attempt, () => contentLength));
     });
   }
 

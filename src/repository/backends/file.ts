@@ -1,10 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { readdir, readFile, realpath, stat, unlink } from 'node:fs/promises';
+import { readdir, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { DrError, messageOf, PortError, RepositoryFull } from '../../core/errors.ts';
+import { INPUT_LIMITS } from '../../core/limits.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
   createFile,
@@ -14,6 +15,7 @@ import {
   makeDirectory,
   replaceFile,
 } from '../../system/durableFile.ts';
+import { readBytes } from '../../system/input.ts';
 import { isBeyond, isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import {
   assertRepositoryKey,
@@ -67,7 +69,7 @@ class FileRepository implements Repository {
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
-    return this.#read(key, (path) => readFile(path));
+    return this.#read(key, (path) => readBytes(path, INPUT_LIMITS.objectBytes));
   }
 
   getRange(key: string, { from, length }: { from: number; length: number }): Promise<Uint8Array | undefined> {

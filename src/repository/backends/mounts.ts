@@ -1,8 +1,9 @@
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { sha256 } from '../../core/canonical.ts';
 import { ignoreDrError } from '../../core/errors.ts';
 import { replaceFileAt } from '../../system/files.ts';
+import { readText } from '../../system/input.ts';
 
 /**
  * An empty mount point looks like a directory that is ready for a new repository. To distinguish them, each
@@ -37,7 +38,7 @@ export async function explainMissingMount(stateDir: string, dir: string): Promis
 }
 
 function readRecord(file: string): Promise<string | undefined> {
-  return readFile(file, 'utf8').catch(() => undefined);
+  return readText(file).catch(() => undefined);
 }
 
 /** Returns the topmost directory on the device of the path, or of its nearest ancestor that exists. */

@@ -1,4 +1,6 @@
 import { Readable } from 'node:stream';
+import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
+import { collectChunks } from '../../system/input.ts';
 
 /** One attempt at a request. It is aborted after `timeoutMs` without progress. */
 export interface Attempt {
@@ -41,14 +43,21 @@ export async function withTimeout<T>(
   }
 }
 
-/** Reads a download to its end. Every chunk restarts the timeout, so only a stalled transfer fails. */
-export async function readChunks(body: AsyncIterable<unknown>, { progress }: Attempt): Promise<Buffer[]> {
-  const chunks: Buffer[] = [];
-  for await (const chunk of body) {
-    chunks.push(chunk as Buffer);
+/**
+ * Reads a download to its end. Every chunk restarts the timeout, so only a stalled transfer fails. A download
+ * whose declared length exceeds the limit ends at its first chunk.
+ */
+export function readChunks(
+  body: AsyncIterable<unknown>,
+  { progress }: Attempt,
+  declaredBytes: () => number,
+): Promise<Buffer[]> {
+  const [limit, subject] = [INPUT_LIMITS.objectBytes, 'The object'];
+  const onChunk = (): void => {
+    if (declaredBytes() > limit) throw tooLarge(limit, subject);
     progress();
-  }
-  return chunks;
+  };
+  return collectChunks(body, { limit, subject, onChunk });
 }
 
 /** An upload of at most this size is sent in one piece. */

@@ -281,5 +281,7 @@ test('skips playbooks that are circular or too large to read, and lists the othe
   const { code, stdout, stderr } = await runMain(['playbook', 'list', '--playbooks', dir]);
   expect([code, stdout]).toEqual([0, expect.stringContaining('metastore-lost')]);
   expect(stderr.match(/was skipped/g)).toHaveLength(2);
-  expect((await runMain(['playbook', 'lint', join(dir, 'b.yaml')])).stderr).toMatch(/larger\s+than\s+512/);
+  expect((await runMain(['playbook', 'lint', join(dir, 'b.yaml')])).stderr).toMatch(
+    /larger\s+than\s+1\s+MiB/,
+  );
 });

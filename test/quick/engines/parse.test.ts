@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { ConfigOverrides } from '../../../src/config/normalize.ts';
 import { parseConfig } from '../../../src/config/parse.ts';
-import { parseYaml } from '../../../src/config/problems.ts';
+import { parseYaml } from '../../../src/config/yaml.ts';
 import { DrError } from '../../../src/core/errors.ts';
 
 const context = {

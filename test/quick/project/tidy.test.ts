@@ -147,6 +147,19 @@ const BANS: readonly {
   },
 ];
 
+/** Each way to take in input has one reader, which enforces the limits of `src/core/limits.ts`. */
+const READERS: readonly (readonly [what: string, reader: string, pattern: RegExp])[] = [
+  ['parses JSON', 'src/core/codec/json.ts', /\bJSON\s*(\.parse\b|\[)|\} = JSON\b|\.json\(\)/],
+  [
+    'parses YAML',
+    'src/config/yaml.ts',
+    /\b(parse\w*|Parser|Composer)\b[^;]*from 'yaml'|import (\* as )?\w+[^;{]*(\{[^;]*)? from 'yaml'|\('yaml'\)/,
+  ],
+];
+
+/** These read a whole file or reply of any size. `src/system/input.ts` has the readers with a limit. */
+const UNLIMITED_READ = /\breadFile(Sync)?\b[^;]*from 'node:fs|\bbody\.(text|bytes|arrayBuffer)\(\)/;
+
 /**
  * A command offers two things to other commands: the functions in its `index.ts`, and the schemas of its plans and
  * results.
@@ -296,6 +309,14 @@ test('the drafts of plans depend only on pure modules', () => {
 
 test('no file uses a banned construct, such as the clock in side-effect-free code', () => {
   expect(files.flatMap((file) => banned(file))).toEqual([]);
+});
+
+test.each(READERS)('the only file that %s is %s', (_, reader, pattern) => {
+  expect(files.filter((file) => pattern.test(code(texts.get(file) ?? '')))).toEqual([reader]);
+});
+
+test('no file reads a whole file or reply without a limit', () => {
+  expect(files.filter((file) => UNLIMITED_READ.test(code(texts.get(file) ?? '')))).toEqual([]);
 });
 
 test('no file except a catalogue exceeds the line limit', () => {

@@ -1,3 +1,4 @@
+import { parseJson } from '../../codec/json.ts';
 import { UNPRINTABLE } from '../../printable.ts';
 import { type ObjectId, toObjectId } from './objectState.ts';
 
@@ -14,7 +15,7 @@ export function escapeText(text: string): string {
 
 /** The inverse of `escapeText`. */
 function unescapeText(text: string): string {
-  return text.replace(/\\(?:[nrt]|u[0-9a-f]{4})/g, (escaped) => JSON.parse(`"${escaped}"`));
+  return text.replace(/\\(?:[nrt]|u[0-9a-f]{4})/g, (escaped) => String(parseJson(`"${escaped}"`)));
 }
 
 /** The name of an object in a table. Unlike its label, it keeps letters of any script readable. */

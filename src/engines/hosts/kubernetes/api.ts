@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs';
-import { type Duplex, PassThrough, Writable } from 'node:stream';
+import { type Duplex, PassThrough, type Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type {
   ApiException,
@@ -10,11 +10,12 @@ import type {
   V1Status,
 } from '@kubernetes/client-node';
 import type { KubernetesTarget } from '../../../config/config.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { DrError, ignorePortError, PortError, type PortFailure } from '../../../core/errors.ts';
 import { TimedOut, withTimeout } from '../../../repository/backends/progress.ts';
 import { checkPages, followTokens } from '../../../system/pages.ts';
 import type { Streams } from '../driver.ts';
-import { COMMAND_TIMEOUT_MS, type Outcome } from '../program.ts';
+import { COMMAND_TIMEOUT_MS, type Outcome, OutputCollector } from '../program.ts';
 
 /** The part of a WebSocket that we use. The client's own type comes from a package without declarations. */
 export interface Channel {
@@ -134,7 +135,9 @@ export class KubernetesApi {
   }
 
   async exec(pod: string, container: string, command: string[], streams: Streams = {}): Promise<Outcome> {
-    const [stdout, stderr] = [new Collector(), new Collector()];
+    const subject = `exec in pod ${pod}`;
+    const stop = (): void => channel.terminate();
+    const [stdout, stderr] = [new OutputCollector(stop), new OutputCollector(stop)];
     const [received, sent] = [new PassThrough(), new PassThrough()];
     let status: V1Status | undefined;
     const onStatus = (reported: V1Status) => {
@@ -142,14 +145,13 @@ export class KubernetesApi {
     };
     const target = [this.namespace, pod, container] as const;
     const stdin = streams.inputFile === undefined ? null : sent;
-    const channel: Channel = await call(`exec in pod ${pod}`, () =>
+    const channel: Channel = await call(subject, () =>
       new this.#sdk.Exec(this.#config).exec(...target, command, received, stderr, stdin, false, onStatus),
     );
-    const timer = setTimeout(() => channel.terminate(), COMMAND_TIMEOUT_MS);
+    const timer = setTimeout(stop, COMMAND_TIMEOUT_MS);
     const closed = new Promise<void>((resolve) => channel.on('close', resolve));
     const forwarded = forward(received, streams.output ?? stdout, channel, timer);
-    if (streams.inputFile !== undefined)
-      void send(streams.inputFile, sent, channel, timer).catch(() => channel.terminate());
+    if (streams.inputFile !== undefined) void send(streams.inputFile, sent, channel, timer).catch(stop);
     await closed;
     clearTimeout(timer);
     received.end();
@@ -157,8 +159,8 @@ export class KubernetesApi {
     await forwarded;
     return {
       code: exitCode(status),
-      stdout: stdout.text(),
-      stderr: stderr.text() || (status?.message ?? ''),
+      stdout: stdout.text(subject),
+      stderr: stderr.text(subject) || (status?.message ?? ''),
     };
   }
 
@@ -253,7 +255,7 @@ function isApiException(error: unknown): error is ApiException<unknown> {
 
 function statusMessage({ code, body }: ApiException<unknown>): string {
   try {
-    return ((typeof body === 'string' ? JSON.parse(body) : body) as V1Status).message ?? `HTTP ${code}`;
+    return ((typeof body === 'string' ? parseJson(body) : body) as V1Status).message ?? `HTTP ${code}`;
   } catch {
     return `HTTP ${code}`;
   }
@@ -264,19 +266,6 @@ function exitCode(status: V1Status | undefined): number | null {
   if (status === undefined) return null;
   if (status.status === 'Success') return 0;
   return Number(status.details?.causes?.find(({ reason }) => reason === 'ExitCode')?.message) || 1;
-}
-
-class Collector extends Writable {
-  readonly #chunks: Buffer[] = [];
-
-  override _write(chunk: Buffer, _: BufferEncoding, done: () => void): void {
-    this.#chunks.push(chunk);
-    done();
-  }
-
-  text(): string {
-    return Buffer.concat(this.#chunks).toString();
-  }
 }
 
 async function listAll<Item extends { metadata?: { name?: string } }>(

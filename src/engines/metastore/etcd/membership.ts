@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { omitUndefined } from '../../../core/compare.ts';
@@ -7,6 +6,7 @@ import { isFromLearner } from '../../../log/metastore/etcd/failures.ts';
 import type { ListedMember } from '../../../log/metastore/etcd/gateway.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
 import { replaceFileAt } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import { type Wait, waitFor } from '../../hosts/wait.ts';
 import type { Joined, Listing, StartedMember } from '../admin.ts';
@@ -108,7 +108,7 @@ export class Membership {
   async #enrol(through: MemberConfig, member: MemberConfig, run: Run): Promise<string> {
     const record = join(run.dir, `${member.name}.added`);
     const earlier = await this.#find(through, member);
-    const ownId = await readFile(record, 'utf8').catch(() => undefined);
+    const ownId = await readText(record).catch(() => undefined);
     if (earlier !== undefined && (earlier.ID === ownId || this.#control.clear !== undefined))
       return earlier.ID;
     let memberId = '';

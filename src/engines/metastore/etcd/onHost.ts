@@ -1,8 +1,9 @@
 import { posix } from 'node:path';
-import { parse } from 'yaml';
 import type { EtcdMemberConfig } from '../../../config/config.ts';
+import { parseYaml } from '../../../config/yaml.ts';
 import { scriptText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
+import { OverLimit } from '../../../core/limits.ts';
 import type { Invocation, Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
 import { assignDirectories } from '../hosts/installScript.ts';
@@ -142,9 +143,11 @@ async function readSettings(
   if (text === undefined && member.dataDir !== undefined) return () => undefined;
   if (text === undefined) throw obstacle(member, `its configuration file ${path} does not exist`);
   try {
-    const values = parse(text, { logLevel: 'error' }) ?? {};
+    const values = (parseYaml(text) ?? {}) as Record<string, unknown>;
     return (name) => String(values[name] ?? '') || undefined;
-  } catch {
+  } catch (error) {
+    if (error instanceof OverLimit)
+      throw obstacle(member, `its configuration file ${path} exceeds a limit (${error.message})`);
     // The parser's error is not shown, because it quotes the file.
     throw obstacle(member, `its configuration file ${path} is not valid YAML`);
   }

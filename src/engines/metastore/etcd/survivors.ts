@@ -1,4 +1,4 @@
-import { readFile, rm, stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
@@ -14,6 +14,7 @@ import {
   publish,
 } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import type { NonVoter, SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
 import { RejectedCopy } from '../privateProcess.ts';
@@ -180,7 +181,7 @@ async function listV2Keys(options: EtcdAdminOptions, clientUrl: string): Promise
 }
 
 async function readOriginal(dir: string): Promise<z.infer<typeof originalSchema>> {
-  const text = await readFile(join(dir, ORIGINAL), 'utf8').catch(orMissing);
+  const text = await readText(join(dir, ORIGINAL)).catch(orMissing);
   return tryDecodeJson(originalSchema, text ?? '') ?? { v2Keys: [] };
 }
 
@@ -286,7 +287,7 @@ async function assertEtcdData(path: string): Promise<void> {
 async function assertNotOpen(path: string): Promise<void> {
   const [{ ino }, locks] = await Promise.all([
     stat(join(path, 'member', 'snap', 'db')),
-    readFile('/proc/locks', 'utf8').catch(() => ''),
+    readText('/proc/locks').catch(() => ''),
   ]);
   if (!locks.split('\n').some((line) => line.includes(`:${ino} `) && line.includes('WRITE'))) return;
   throw new DrError('E_STORE_LOCKED', {

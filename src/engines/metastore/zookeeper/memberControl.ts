@@ -1,8 +1,9 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { ZooKeeperMemberConfig } from '../../../config/zookeeperMetaStore.ts';
 import { PortError } from '../../../core/errors.ts';
 import { exists, makeDirectory, orMissing, replaceFile } from '../../../system/durableFile.ts';
+import { readText } from '../../../system/input.ts';
 import type { LocalProcesses } from '../../../system/localProcesses.ts';
 import type { Wait } from '../../hosts/wait.ts';
 import type { MemberHosts } from '../hosts/memberHosts.ts';
@@ -71,7 +72,7 @@ export class LocalControl implements MemberControl {
     }
     // A power cut may have left the file of an earlier release empty.
     const idFile = join(dataDir, 'myid');
-    if (!/^\s*\d+\s*$/.test((await readFile(idFile, 'utf8').catch(orMissing)) ?? ''))
+    if (!/^\s*\d+\s*$/.test((await readText(idFile).catch(orMissing)) ?? ''))
       await replaceFile(idFile, `${myid}\n`);
     if (await this.hasEnded(member)) await this.#start(member);
     return old;
@@ -124,7 +125,7 @@ export class RemoteControl implements MemberControl {
 
 /** The separate directory of the transaction logs of a member on this machine, if it has one. */
 export async function findLocalLogDir(member: ZooKeeperMemberConfig): Promise<string | undefined> {
-  const text = await readFile(member.configFile ?? '', 'utf8').catch(() => '');
+  const text = await readText(member.configFile ?? '').catch(() => '');
   const logDir = member.dataLogDir ?? parseZooConfig(text).get('dataLogDir');
   return logDir === member.dataDir ? undefined : logDir;
 }

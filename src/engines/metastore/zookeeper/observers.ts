@@ -1,7 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ZooKeeperMetaStoreOptions } from '../../../log/metastore/zookeeper/zooKeeperMetaStore.ts';
 import type { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
+import { readText } from '../../../system/input.ts';
 import type { NonVoter } from '../admin.ts';
 import type { ReadFile } from '../hosts/product.ts';
 import { withSession } from './survivors.ts';
@@ -25,7 +25,7 @@ export async function readObservers(config: string, read: ReadFile): Promise<Obs
 }
 
 export function readLocalFile(path: string): Promise<string | undefined> {
-  return readFile(path, 'utf8').catch(() => undefined);
+  return readText(path).catch(() => undefined);
 }
 
 export function toNonVoter({ myid, host }: Observer): NonVoter {

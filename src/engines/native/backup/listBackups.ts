@@ -1,4 +1,5 @@
 import { toJson } from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { diffChains } from '../../../core/native/chainDiff.ts';
@@ -55,7 +56,7 @@ export async function showBackup(deps: ChainBackups, id: string): Promise<Backup
     id: formatId(ref),
     ...ref,
     repository: deps.snapshots.repository.url,
-    document: JSON.parse(toJson(document)) as Record<string, unknown>,
+    document: parseJson(toJson(document)) as Record<string, unknown>,
   };
 }
 

@@ -1,6 +1,6 @@
 import { decodeExportedLine } from '../../../core/codec/exportedEntry.ts';
 import { DrError } from '../../../core/errors.ts';
-import { LIMITS } from '../../../core/limits.ts';
+import { INPUT_LIMITS, LIMITS } from '../../../core/limits.ts';
 import type { VirtualLog } from '../../../log/client/virtualLog.ts';
 import { orInterrupted } from '../../../system/retry.ts';
 import type { Spool } from '../../../system/spool.ts';
@@ -12,9 +12,6 @@ import {
   untilInterrupted,
   withoutByteOrderMark,
 } from './appendLines.ts';
-
-/** The longest line that an entry can need, with both its escaped text and its base64. */
-const LONGEST_LINE = 8 * LIMITS.entryBytes;
 
 /**
  * Appends the entries in the output of `log export`. The whole input is checked first, because an operator
@@ -50,7 +47,7 @@ async function checkExport(chunks: AsyncIterable<Uint8Array>): Promise<void> {
 }
 
 function splitExport(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-  return splitLines(withoutByteOrderMark(chunks), LONGEST_LINE, invalidExport);
+  return splitLines(withoutByteOrderMark(chunks), INPUT_LIMITS.exportedLineBytes, invalidExport);
 }
 
 async function* decodeEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

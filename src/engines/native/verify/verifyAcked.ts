@@ -5,6 +5,7 @@ import { type Frozen, positionSchema } from '../../../core/codec/common.ts';
 import { ascending, grouped } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
+import { numberedLines } from '../../../core/text.ts';
 import type { VirtualLog } from '../../../log/client/virtualLog.ts';
 
 export type AckedVerdict = Omit<Frozen<z.infer<typeof ackedResultSchema>>, 'ok'>;
@@ -91,19 +92,23 @@ export type AckedEntry = z.infer<typeof ackedEntrySchema>;
  * an error, because skipping it would make the check worthless.
  */
 export function parseAcked(text: string, file: string): Map<string, AckedEntry[]> {
-  const lines = text.split('\n').map((line) => line.trim());
-  const entries = lines.flatMap((line, index) => {
-    if (line === '') return [];
+  const entries: AckedEntry[] = [];
+  for (const { line: raw, number, isTerminated } of numberedLines(text)) {
+    const line = raw.trim();
+    if (line === '') continue;
     const decoded = decodeJson(ackedEntrySchema, line);
-    if (decoded.ok) return [decoded.value];
-    const isTruncated = index > 0 && index === lines.length - 1 && !line.endsWith('}');
-    if (isTruncated) return [];
+    if (decoded.ok) {
+      entries.push(decoded.value);
+      continue;
+    }
+    const isTruncated = number > 1 && !isTerminated && !line.endsWith('}');
+    if (isTruncated) break;
     throw new DrError('E_USAGE', {
-      message: `Line ${index + 1} of ${file} is not {"position", "sha256"}. Nothing was checked.`,
+      message: `Line ${number} of ${file} is not {"position", "sha256"}. ${decoded.problem} Nothing was checked.`,
       hint: 'Pass the file that `vlog-dr sandbox load` wrote.',
-      context: { file, line: index + 1 },
+      context: { file, line: number },
     });
-  });
+  }
   return grouped(entries, ({ log }) => log ?? '1');
 }
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { hostName, normalAddress, socketPath } from '../../../config/restateAddresses.ts';
 import { ignorePortError, messageOf, PortError } from '../../../core/errors.ts';
 import type { AdminStatus, RestateCluster } from '../cluster.ts';
-import { type Fields, listOf, parseJson, recordIn } from '../format/flexbuffers.ts';
+import { type Fields, listOf, parseExactJson, recordIn } from '../format/flexbuffers.ts';
 import type { RestateClient } from './client.ts';
 import type { Dialer } from './dialer.ts';
 import { readIdent } from './nodes.ts';
@@ -134,7 +134,7 @@ async function askAdmins<T>(
         headers: { 'content-type': 'application/json', accept: 'application/json' },
         timeoutMs: QUERY_MS,
       });
-      const decoded = status === 200 ? decode(recordIn(parseJson(text)), admin) : undefined;
+      const decoded = status === 200 ? decode(recordIn(parseExactJson(text)), admin) : undefined;
       if (decoded !== undefined) return decoded;
       message = `${admin} answered ${status}: ${text.slice(0, 200)}`;
     } catch (error) {

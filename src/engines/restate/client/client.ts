@@ -10,6 +10,7 @@ import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { socketPath } from '../../../config/restateAddresses.ts';
 import { NotOffered, PortError, type PortFailure } from '../../../core/errors.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
+import { INPUT_LIMITS, tooLarge } from '../../../core/limits.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { Dialer, type DialerOptions, type Endpoint, isSameEndpoint } from './dialer.ts';
 import { type Method, reflect } from './reflection.ts';
@@ -32,7 +33,7 @@ export interface Call {
 }
 
 /** Registers with many chains are large. */
-export const MESSAGE_BYTES: number = 256 * 1024 * 1024;
+export const MESSAGE_BYTES: number = INPUT_LIMITS.messageBytes;
 /**
  * A node sends at most one window of data for each round trip. HTTP/2's default of 64 KiB would limit a link
  * with 50 ms of delay to 1.3 MB/s.
@@ -99,10 +100,16 @@ export class RestateClient {
 
   async #askAll<Reply extends object>(address: string, call: Call): Promise<Reply[]> {
     const { path, requestSerialize, responseDeserialize } = await this.#findMethod(address, call.method);
+    let bytes = 0;
+    const decode = (message: Buffer): object => {
+      bytes += message.length;
+      if (bytes > INPUT_LIMITS.replyBytes) throw tooLarge(INPUT_LIMITS.replyBytes, 'The reply');
+      return responseDeserialize(message);
+    };
     const stream = (await this.channel(address)).makeServerStreamRequest(
       path,
       requestSerialize,
-      responseDeserialize,
+      decode,
       call.request ?? {},
       { deadline: this.#deadline(call.timeoutMs) },
     );

@@ -11,6 +11,7 @@ import {
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError, messageOf, PortError } from '../../../core/errors.ts';
 import { currentValue, type Renewable } from '../../../system/files.ts';
+import { readReplyText } from '../../../system/input.ts';
 import { explainClosedConnection, isClosedConnection } from '../../../system/network.ts';
 import type { HttpCall } from '../cluster.ts';
 
@@ -105,7 +106,7 @@ export class Dialer {
     }).catch((error: unknown) => {
       throw (isClosedConnection(error) && explainClosedConnection(endpoint.tls?.cert)) || error;
     });
-    return { status: statusCode, text: await body.text() };
+    return { status: statusCode, text: await readReplyText(body) };
   }
 
   close(): void {

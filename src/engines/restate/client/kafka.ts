@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { connect, isIP } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import kafkajs, {
@@ -12,6 +11,7 @@ import kafkajs, {
 import { omitUndefined } from '../../../core/compare.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import type { KafkaPartition, KafkaTopic } from '../../../core/restate/application/kafkaSearch.ts';
+import { readText } from '../../../system/input.ts';
 import { systemClock } from '../../../system/machine.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { backOffMs, retry, type Schedule } from '../../../system/retry.ts';
@@ -196,7 +196,7 @@ async function readTlsOptions(properties: Properties): Promise<ConnectionOptions
     const file = properties[`ssl.${name}.location`];
     // With `probe`, librdkafka uses the certificates of the system.
     const hasFile = file !== undefined && file !== 'probe';
-    return properties[`ssl.${name}.pem`] ?? (hasFile ? await readFile(file, 'utf8') : undefined);
+    return properties[`ssl.${name}.pem`] ?? (hasFile ? await readText(file) : undefined);
   };
   const skipsHostName = properties['ssl.endpoint.identification.algorithm'] === 'none';
   return omitUndefined({

@@ -1,6 +1,9 @@
+import { promisify } from 'node:util';
+import { unzip } from 'node:zlib';
 import kafkajs, { type Cluster } from 'kafkajs';
 import snappyCodec from 'kafkajs-snappy';
 import lz4 from 'lz4js';
+import { assertInflatable, INPUT_LIMITS } from '../../../core/limits.ts';
 import { type Fingerprint, hashContent } from '../../../core/restate/application/receivedEvents.ts';
 import { inflate } from '../format/zstandard.ts';
 
@@ -10,8 +13,19 @@ const { CompressionCodecs, CompressionTypes } = kafkajs;
 const toCodec = (decode: (bytes: Buffer) => Uint8Array) => () => ({
   decompress: (bytes: Buffer): Buffer => Buffer.from(decode(bytes)),
 });
+const gzip = CompressionCodecs[CompressionTypes.GZIP]();
+CompressionCodecs[CompressionTypes.GZIP] = () => ({
+  ...gzip,
+  decompress: (bytes: Buffer) =>
+    promisify(unzip)(bytes, { maxOutputLength: INPUT_LIMITS.inflatedBlockBytes }),
+});
+// Snappy needs no limit of its own, because it cannot expand data more than 22 times.
 CompressionCodecs[CompressionTypes.Snappy] = snappyCodec;
-CompressionCodecs[CompressionTypes.LZ4] = toCodec((bytes) => lz4.decompress(bytes));
+CompressionCodecs[CompressionTypes.LZ4] = toCodec((bytes) => {
+  // The library's types omit this result.
+  assertInflatable(Number(lz4.decompressBound(bytes)));
+  return lz4.decompress(bytes);
+});
 CompressionCodecs[CompressionTypes.ZSTD] = toCodec(inflate);
 
 interface Fetched {

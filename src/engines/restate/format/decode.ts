@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
-import { firstProblem, toBuffer } from '../../../core/codec/common.ts';
+import { firstProblem, toBuffer, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
 import { SameText } from '../../../core/codec/remembered.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
@@ -21,7 +21,7 @@ import {
   type Segment,
   STORAGE_STATES,
 } from '../../../core/restate/values.ts';
-import { decodeValue, parseIncarnation, parseJson, parseReplication } from './flexbuffers.ts';
+import { decodeValue, parseExactJson, parseIncarnation, parseReplication } from './flexbuffers.ts';
 
 /** The content of a register; `undefined` if the register is absent or cannot be decoded. */
 export function decodedOrUndefined<T>(
@@ -128,7 +128,7 @@ export function decodeEpoch(partitionId: number, bytes: Uint8Array): Decoded<Par
 function decodeAs<Raw, T>(schema: z.ZodType<Raw>, bytes: Uint8Array, build: (raw: Raw) => T): Decoded<T> {
   const decoded = decodeValue(bytes);
   if (!decoded.ok) return decoded;
-  const parsed = schema.safeParse(decoded.value);
+  const parsed = schema.safeParse(decoded.value, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return { ok: true, value: build(parsed.data) };
   return { ok: false, problem: firstProblem(parsed.error) };
 }
@@ -243,7 +243,7 @@ const chainsSchema = z.looseObject({
 /** JSON inside a string of a chain's segment. */
 const jsonText = z.string().transform((text, context): unknown => {
   try {
-    return parseJson(text);
+    return parseExactJson(text);
   } catch {
     context.addIssue('JSON');
     return z.NEVER;

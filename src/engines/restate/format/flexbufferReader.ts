@@ -1,3 +1,4 @@
+import { INPUT_LIMITS } from '../../../core/limits.ts';
 import type { Value } from '../../../core/restate/values.ts';
 
 /**
@@ -102,11 +103,9 @@ function isInline(type: number): boolean {
 const WIDE = 8;
 const WIDE_BITS = 3;
 
-/** Deeper than any register is. The JSON schema of a handler can have almost 128 levels. */
-const MAX_DEPTH = 160;
-
 class Reader {
   readonly #bytes: Uint8Array;
+  #values = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
@@ -118,7 +117,11 @@ class Reader {
   }
 
   value({ at, width, packed }: Slot, depth: number): Value {
-    if (depth > MAX_DEPTH) throw new RangeError(`a value is nested deeper than ${MAX_DEPTH} levels`);
+    if (depth > INPUT_LIMITS.flexbufferDepth)
+      throw new RangeError(`a value is nested deeper than ${INPUT_LIMITS.flexbufferDepth} levels`);
+    // Each value has its own slot, unless vectors are shared. A few of those can expand to billions of values.
+    this.#values += 1;
+    if (this.#values > this.#bytes.length) throw new RangeError('it has more than one value for each byte');
     const type = packed >> 2;
     const inner = 1 << (packed & 3);
     switch (type) {

@@ -1,5 +1,6 @@
 import type { Decoded } from '../../../core/codec/chain.ts';
 import { toBuffer } from '../../../core/codec/common.ts';
+import { JsonGauge, parseJson } from '../../../core/codec/json.ts';
 import type { NodeIncarnation } from '../../../core/restate/evidence.ts';
 import type { Replication, Value } from '../../../core/restate/values.ts';
 import { readFlexbuffer, withNumber } from './flexbufferReader.ts';
@@ -66,7 +67,7 @@ function frameFlexbuffer(body: Uint8Array): Uint8Array {
 function read(bytes: Uint8Array): Value {
   const [codec] = bytes;
   if (codec === JSON_TEXT)
-    return parseJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(1)));
+    return parseExactJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(1)));
   if (codec !== FLEXBUFFERS) throw new RangeError(`unknown encoding ${codec ?? 'none'}`);
   return readFlexbuffer(unframeFlexbuffer(bytes, 1));
 }
@@ -104,15 +105,17 @@ export function listOf(value: Value | undefined): readonly Value[] {
 }
 
 /**
- * Parses integers as bigint. They are first wrapped in tagged strings, so that `JSON.parse` cannot round
+ * Parses integers as bigint. They are first wrapped in tagged strings, so that the parser cannot round
  * them.
  */
-export function parseJson(text: string): Value {
-  const marked = text.replace(/"(?:\\.|[^"\\])*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g, (token) => {
+export function parseExactJson(text: string): Value {
+  new JsonGauge().add(text);
+  // The closing quote is optional, because a search that fails at each of many quotes takes quadratic time.
+  const marked = text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"?|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g, (token) => {
     if (token.startsWith('"')) return `"s${token.slice(1)}`;
     return /^-?\d+$/.test(token) ? `"n${token}"` : token;
   });
-  return unmark(JSON.parse(marked));
+  return unmark(parseJson(marked));
 }
 
 function unmark(value: unknown): Value {

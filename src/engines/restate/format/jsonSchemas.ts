@@ -1,6 +1,6 @@
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import type { Value } from '../../../core/restate/values.ts';
-import { type Fields, formatJson, listOf, parseJson, recordIn } from './flexbuffers.ts';
+import { type Fields, formatJson, listOf, parseExactJson, recordIn } from './flexbuffers.ts';
 import { decodeSchema, encodeSchema } from './schemaRegister.ts';
 
 /**
@@ -68,7 +68,7 @@ export function withJsonSchemas(
       const value = owner[field] ?? null;
       if (slot === undefined || value === null) continue;
       const json = other?.isCompact ? String(value) : formatJson(value);
-      slot.owner[field] = schema.isCompact ? json : parseJson(json);
+      slot.owner[field] = schema.isCompact ? json : parseExactJson(json);
       empty.delete(id);
     }
   }

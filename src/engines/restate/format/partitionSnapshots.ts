@@ -1,11 +1,11 @@
 import { z } from 'zod';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Decoded } from '../../../core/codec/chain.ts';
-import { firstProblem } from '../../../core/codec/common.ts';
+import { firstProblem, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import type { SetOwner } from '../../../repository/restate/registerSets.ts';
-import { formatJson, parseJson, recordIn } from './flexbuffers.ts';
+import { formatJson, parseExactJson, recordIn } from './flexbuffers.ts';
 
 /**
  * A snapshot of a partition in Restate's own repository. It covers the partition's log at least up to `lsn`.
@@ -96,7 +96,7 @@ export function encodeAdopted(
   owner: SetOwner,
 ): { readonly metadata: Uint8Array; readonly latest: Uint8Array } {
   // The copy has all files in its own directory, even if the original was incremental.
-  const { file_keys: _shared, ...fields } = recordIn(parseJson(original));
+  const { file_keys: _shared, ...fields } = recordIn(parseExactJson(original));
   const identity = { cluster_name: owner.name, cluster_fingerprint: owner.fingerprint, snapshot_id: id };
   const reference = { snapshot_id: id, min_applied_lsn: lsn, created_at: fields.created_at ?? null, path };
   const latest = {
@@ -122,7 +122,10 @@ export function decodeOwner(bytes: Uint8Array): bigint | undefined {
 
 function read<T>(schema: z.ZodType<T>, bytes: Uint8Array): Decoded<T> {
   try {
-    const parsed = schema.safeParse(parseJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes)));
+    const parsed = schema.safeParse(
+      parseExactJson(new TextDecoder('utf-8', { fatal: true }).decode(bytes)),
+      UNTIL_FIRST_PROBLEM,
+    );
     return parsed.success
       ? { ok: true, value: parsed.data }
       : { ok: false, problem: firstProblem(parsed.error) };

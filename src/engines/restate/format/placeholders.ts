@@ -1,5 +1,6 @@
 import { z } from 'zod';
-import { type Frozen, positionSchema } from '../../../core/codec/common.ts';
+import { type Frozen, positionSchema, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { frozenElectionsSchema, unknownSchema } from '../../../core/restate/rebuild/rebuildPlan.ts';
 import { CHAINS, PARTITIONS } from '../../../core/restate/values.ts';
@@ -51,7 +52,7 @@ export function encodeHandover({ registers, seenTails, ...rest }: Handover): Reg
 export function readHandover(store: RegisterSet): Handover | undefined {
   const text = recordIn(decodedOrUndefined(store.get(PARTITIONS), decodeValue))[HANDOVER];
   if (typeof text !== 'string') return undefined;
-  const { registers, ...rest } = handoverSchema.parse(JSON.parse(text));
+  const { registers, ...rest } = handoverSchema.parse(parseJson(text), UNTIL_FIRST_PROBLEM);
   const values = registers.map(
     ({ key, version, base64 }) => [key, { version, bytes: Buffer.from(base64, 'base64') }] as const,
   );

@@ -9,7 +9,7 @@ import type {
 } from '../../../core/restate/application/subscriptions.ts';
 import type { Value } from '../../../core/restate/values.ts';
 import { decodeCall } from './envelope.ts';
-import { type Fields, listOf, parseJson, recordIn } from './flexbuffers.ts';
+import { type Fields, listOf, parseExactJson, recordIn } from './flexbuffers.ts';
 import { decodeSchema, encodeSchema } from './schemaRegister.ts';
 
 /**
@@ -159,7 +159,7 @@ type HeaderEvent = Omit<Required<KafkaEvent>, 'subscription'>;
 
 /** Decodes the first entry in the journal of an invocation that a subscription has made, as Restate's SQL returns it. */
 export function decodeJournalEvent(json: string): HeaderEvent | undefined {
-  const { headers, payload } = recordIn(recordIn(recordIn(parseJson(json)).Command).Input);
+  const { headers, payload } = recordIn(recordIn(recordIn(parseExactJson(json)).Command).Input);
   return toEvent(headers, payload);
 }
 

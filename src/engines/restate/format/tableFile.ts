@@ -1,3 +1,4 @@
+import { assertInflatable } from '../../../core/limits.ts';
 import { ByteReader } from './bilrost.ts';
 import { inflate } from './zstandard.ts';
 
@@ -86,6 +87,7 @@ async function readBlock(
   if (compression === COMPRESSION.none) return stored;
   const reader = new ByteReader(stored);
   const length = readVarint(reader);
+  assertInflatable(length);
   if (compression === COMPRESSION.lz4) return inflateLz4(reader, length);
   if (compression === COMPRESSION.zstandard) return Buffer.from(inflate(reader.take(reader.remaining)));
   throw new RangeError(`unknown compression type ${compression}`);

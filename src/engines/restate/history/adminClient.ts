@@ -1,5 +1,7 @@
 import { isUtf8 } from 'node:buffer';
+import { parseJson } from '../../../core/codec/json.ts';
 import { messageOf, PortError, refusal } from '../../../core/errors.ts';
+import { OverLimit } from '../../../core/limits.ts';
 import {
   hashState,
   NO_STATE,
@@ -8,7 +10,7 @@ import {
 } from '../../../core/restate/objects/objectState.ts';
 import { describeUnusable, usableAdmins } from '../client/adminApi.ts';
 import type { RestateCluster } from '../cluster.ts';
-import { parseJson } from '../format/flexbuffers.ts';
+import { parseExactJson } from '../format/flexbuffers.ts';
 
 /** Restate leaves a column out of a row if its value is NULL. */
 export type Row = Readonly<Record<string, unknown>>;
@@ -123,10 +125,12 @@ export class AdminClient {
 /** Does not pass on the parser's error, because that would quote the reply. */
 function parseRows(text: string): Row[] | undefined {
   try {
-    const reply: unknown = /[:,[]-?\d{16,}[,\]}]/.test(text) ? parseJson(text) : JSON.parse(text);
+    const reply: unknown = /[:,[]-?\d{16,}[,\]}]/.test(text) ? parseExactJson(text) : parseJson(text);
     const { rows } = reply as { rows: unknown };
     return Array.isArray(rows) ? rows : undefined;
-  } catch {
+  } catch (error) {
+    if (error instanceof OverLimit)
+      throw adminUnavailable(`the result of a query was refused. ${error.message}`);
     return undefined;
   }
 }
@@ -159,7 +163,7 @@ function encodeBytes(value: Uint8Array): string | number[] {
 
 function readMessage(reply: string): string {
   try {
-    return String(JSON.parse(reply).message).replace(/\.?\s*$/, '');
+    return String((parseJson(reply) as { message?: unknown }).message).replace(/\.?\s*$/, '');
   } catch {
     return 'it gave no reason';
   }

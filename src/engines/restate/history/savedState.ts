@@ -1,6 +1,7 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
+import { UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { refusal } from '../../../core/errors.ts';
 import {
   hashState,
@@ -9,6 +10,7 @@ import {
   toObjectId,
 } from '../../../core/restate/objects/objectState.ts';
 import { replaceFileAt } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 
 /** The state of an object before a run, and the state that the run writes. */
 export interface Replacement {
@@ -54,10 +56,10 @@ export async function saveState(file: string, replacements: readonly Replacement
 /** Throws `E_BAD_JOURNAL` if the file is missing or damaged. */
 export async function loadState(file: string): Promise<Replacement[]> {
   try {
-    const [head, ...lines] = (await readFile(file, 'utf8')).trimEnd().split('\n');
-    if (headSchema.parse(JSON.parse(head ?? '')).objects === lines.length)
+    const [head, ...lines] = (await readText(file)).trimEnd().split('\n');
+    if (headSchema.parse(parseJson(head ?? '')).objects === lines.length)
       return lines.map((line) => {
-        const { key, scope, before, after } = lineSchema.parse(JSON.parse(line));
+        const { key, scope, before, after } = lineSchema.parse(parseJson(line), UNTIL_FIRST_PROBLEM);
         return { id: toObjectId(key, scope), before: before.state, after: after.state };
       });
   } catch {

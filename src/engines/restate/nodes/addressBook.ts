@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../core/codec/chain.ts';
@@ -7,6 +6,7 @@ import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.
 import { NODES } from '../../../core/restate/values.ts';
 import { succeeds } from '../../../system/durableFile.ts';
 import { replaceFileAt } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import type { RestateClient } from '../client/client.ts';
 import { observeNode, readIdent } from '../client/nodes.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
@@ -42,7 +42,7 @@ export class AddressBook {
   }
 
   async #read(): Promise<readonly string[]> {
-    const text = await readFile(this.#file, 'utf8').catch(() => '');
+    const text = await readText(this.#file).catch(() => '');
     return tryDecodeJson(bookSchema, text)?.addresses ?? [];
   }
 

@@ -1,7 +1,8 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { basename, isAbsolute, join } from 'node:path';
 import { causeOf, DrError } from '../../../core/errors.ts';
 import { isFileError } from '../../../system/durableFile.ts';
+import { readText } from '../../../system/input.ts';
 
 /** Finds the stores of a Restate node by looking at its directory. No database is opened. */
 
@@ -120,7 +121,7 @@ async function readOptions(database: string): Promise<string | undefined> {
     .sort((a, b) => a.localeCompare(b, 'en', { numeric: true }))
     .at(-1);
   // A running node may replace the file at this moment.
-  return newest && (await readFile(join(database, newest), 'utf8').catch(() => undefined));
+  return newest && (await readText(join(database, newest)).catch(() => undefined));
 }
 
 export function listOrEmpty(directory: string): Promise<string[]> {

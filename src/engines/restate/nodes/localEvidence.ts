@@ -1,9 +1,10 @@
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { hostname, networkInterfaces } from 'node:os';
 import { join } from 'node:path';
 import { hostName, socketPath } from '../../../config/restateAddresses.ts';
 import { exists } from '../../../system/durableFile.ts';
+import { readText } from '../../../system/input.ts';
 import { errorCodes, isLoopback } from '../../../system/network.ts';
 import type { NodeLocation } from '../cluster.ts';
 import { CLUSTER_MARK, listOrEmpty, ownDirectory } from './dataLayout.ts';
@@ -36,7 +37,7 @@ export function connectTo(address: string): Promise<'accepted' | 'refused' | 'fa
  * list its locks.
  */
 export async function findLockHolder(nodeDir: string): Promise<number | 'none' | 'unknown'> {
-  const table = await readFile('/proc/locks', 'utf8').catch(() => undefined);
+  const table = await readText('/proc/locks').catch(() => undefined);
   if (table === undefined) return 'unknown';
   // The stores that were set aside are included: a process that still uses one is a running node.
   const files = await Promise.all(

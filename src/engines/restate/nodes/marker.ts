@@ -1,12 +1,14 @@
 import { createReadStream } from 'node:fs';
-import { readFile, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { Decompress } from 'fzstd';
 import { omitUndefined } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
+import { assertInflatable } from '../../../core/limits.ts';
 import type { OfflineMarker } from '../../../core/restate/evidence.ts';
-import { parseJson, recordIn } from '../format/flexbuffers.ts';
+import { readBytes, readText } from '../../../system/input.ts';
+import { parseExactJson, recordIn } from '../format/flexbuffers.ts';
 import {
   CLUSTER_MARK,
   findSeparateWal,
@@ -48,9 +50,9 @@ export async function readMarker(directory: string, nodeName?: string): Promise<
 export async function clusterMark(
   nodeDir: string,
 ): Promise<Pick<OfflineMarker, 'clusterName' | 'fingerprint'>> {
-  const text = await readFile(join(nodeDir, CLUSTER_MARK), 'utf8').catch(() => undefined);
+  const text = await readText(join(nodeDir, CLUSTER_MARK)).catch(() => undefined);
   if (text === undefined) return {};
-  const { cluster_name: name, cluster_fingerprint: fingerprint } = recordIn(parseJson(text));
+  const { cluster_name: name, cluster_fingerprint: fingerprint } = recordIn(parseExactJson(text));
   return {
     ...(typeof name === 'string' ? { clusterName: name } : {}),
     ...(typeof fingerprint === 'bigint' ? { fingerprint } : {}),
@@ -106,15 +108,21 @@ function readHead(file: string): Promise<Buffer> {
 }
 
 async function markTable(file: string): Promise<Buffer> {
-  const bytes = (await stat(file)).size > MARK_TABLE_BYTES ? Buffer.alloc(0) : await readFile(file);
+  const bytes = (await stat(file)).size > MARK_TABLE_BYTES ? Buffer.alloc(0) : await readBytes(file);
   return bytes.includes(MARK_KEY) ? bytes : Buffer.alloc(0);
 }
 
 /** Decompresses from the start of `bytes` until the data is no longer a valid frame. */
 function decompressed(bytes: Uint8Array): string {
   const parts: Uint8Array[] = [];
+  let total = 0;
+  const add = (part: Uint8Array): void => {
+    total += part.length;
+    assertInflatable(total);
+    parts.push(part);
+  };
   try {
-    new Decompress((part) => parts.push(part)).push(bytes, true);
+    new Decompress(add).push(bytes, true);
   } catch {
     // In a table file, the bytes after a frame are not another frame.
   }

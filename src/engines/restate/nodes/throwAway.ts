@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
-import { open, readFile, stat, symlink } from 'node:fs/promises';
+import { open, stat, symlink } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -10,6 +10,7 @@ import { PortError } from '../../../core/errors.ts';
 import { openFileRepository } from '../../../repository/backends/file.ts';
 import { isRepositoryKey, type Repository } from '../../../repository/repository.ts';
 import { makeDirectory, replaceFile } from '../../../system/durableFile.ts';
+import { readText } from '../../../system/input.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { listenPrivately, relayPrivately } from '../../../system/privatePort.ts';
 import { pollUntil } from '../../../system/retry.ts';
@@ -80,7 +81,7 @@ export async function startThrowAwayRestate(launch: Launch): Promise<ThrowAwayRe
   const isUp = async (): Promise<boolean> => (await cluster.observeNode(address)).answer.kind === 'answered';
   if (await pollUntil(clock, STARTING, isUp, (up) => up || child.exitCode !== null))
     return { address, adminUrl, cluster, destination };
-  const said = (await readFile(outputFile, 'utf8')).trim().split('\n').at(-1);
+  const said = (await readText(outputFile)).trim().split('\n').at(-1);
   throw new PortError('unavailable', {
     subject: 'the temporary Restate node',
     message: `it did not start: ${said}`,

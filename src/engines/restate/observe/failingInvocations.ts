@@ -4,7 +4,7 @@ import type { Value } from '../../../core/restate/values.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
-import { parseJson, recordIn } from '../format/flexbuffers.ts';
+import { parseExactJson, recordIn } from '../format/flexbuffers.ts';
 
 /**
  * A leader retries an invocation from its memory, which `sys_invocation_state` shows. With vqueues, the default
@@ -68,5 +68,7 @@ async function readLastError(cluster: RestateContext['cluster'], id: string): Pr
     `SELECT event_json FROM sys_journal_events WHERE id = '${id}' AND event_type = 'TransientError' ` +
     'ORDER BY appended_at DESC LIMIT 1';
   const [row] = (await ignorePortError(() => cluster.queryApplication(query))) ?? [];
-  return typeof row?.event_json === 'string' ? recordIn(parseJson(row.event_json)).error_message : undefined;
+  return typeof row?.event_json === 'string'
+    ? recordIn(parseExactJson(row.event_json)).error_message
+    : undefined;
 }

@@ -3,7 +3,7 @@ import type { ForgottenCall } from '../../../core/restate/application/applicatio
 import { isInvocationId } from '../../../core/restate/application/invocationId.ts';
 import type { RestateCluster } from '../cluster.ts';
 import { PROBE_SERVICE } from '../format/commands.ts';
-import { type Fields, parseJson, recordIn } from '../format/flexbuffers.ts';
+import { type Fields, parseExactJson, recordIn } from '../format/flexbuffers.ts';
 
 /**
  * Queries about the invocations of an application. Each throws `PortError` if the admin API cannot answer.
@@ -39,7 +39,7 @@ export async function listPendingCalls(tables: Tables): Promise<PendingCall[]> {
     const callerId = String(id);
     const callerTarget = targets.get(callerId);
     if (typeof json !== 'string' || callerTarget === undefined) continue;
-    const entry = recordIn(parseJson(json));
+    const entry = recordIn(parseExactJson(json));
     const { Notification: notification } = entry;
     if (notification !== undefined)
       answered.add(`${callerId} ${recordIn(recordIn(notification).id).CompletionId}`);
@@ -73,7 +73,9 @@ export async function listForgottenCalls(tables: Tables): Promise<ForgottenCall[
   );
   const callers = new Set(entries.map(({ id }) => id));
   const remembered = new Set<unknown>(
-    entries.map(({ entry_lite_json: json }) => readCommand(recordIn(parseJson(String(json)))).invocation_id),
+    entries.map(
+      ({ entry_lite_json: json }) => readCommand(recordIn(parseExactJson(String(json)))).invocation_id,
+    ),
   );
   return callees
     .filter((row) => callers.has(row.invoked_by_id) && !remembered.has(row.id))

@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PortError } from '../../../core/errors.ts';
 import { registerSetDigest } from '../../../core/registerSet.ts';
@@ -9,6 +8,7 @@ import {
 } from '../../../repository/restate/registerSet.ts';
 import { createFile, makeDirectory } from '../../../system/durableFile.ts';
 import { orDiskError } from '../../../system/files.ts';
+import { readBytes } from '../../../system/input.ts';
 import type { RegisterKeep } from '../cluster.ts';
 
 /** Saves registers to `<stateDir>/runs/<run>/registers-<digest>.json`, in the format of a backup. */
@@ -30,7 +30,7 @@ export function registerKeep(options: {
       return file;
     },
     load: async (file) => {
-      const bytes = await readFile(file).catch((cause: unknown) => {
+      const bytes = await readBytes(file).catch((cause: unknown) => {
         throw new PortError('notFound', {
           subject: file,
           message: 'the saved registers of this run are missing',

@@ -1,4 +1,6 @@
 import { z } from 'zod';
+import { UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { largest } from '../../../core/compare.ts';
 import { attempt, causeOf, DrError, isPortError, messageOf } from '../../../core/errors.ts';
 import { SEED_AGAIN } from '../../../core/restate/standby/standby.ts';
@@ -55,7 +57,10 @@ async function findUncallable(standby: RestateCluster, production: RestateCluste
         'deployments cannot be tested. `vlog-dr doctor` shows its addresses.',
     ];
   const listing = await ofProduction();
-  const parsed = deploymentsSchema.safeParse(listing.status === 200 ? JSON.parse(listing.text) : undefined);
+  const parsed = deploymentsSchema.safeParse(
+    listing.status === 200 ? parseJson(listing.text) : undefined,
+    UNTIL_FIRST_PROBLEM,
+  );
   if (!parsed.success) return [`Production did not list its deployments (${describeReply(listing)}).`];
   const problems = await TaskPool.each(parsed.data.deployments, DEPLOYMENTS_AT_A_TIME, async (deployment) => {
     const { id, http_version: version, ...address } = deployment;

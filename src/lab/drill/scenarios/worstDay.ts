@@ -1,13 +1,14 @@
-import { readFile, rename, rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { isDeepStrictEqual } from 'node:util';
 import { Options } from '../../../cli/options.ts';
 import { initCommand } from '../../../commands/init/command.ts';
 import { unconfirmedFile } from '../../../commands/init/review.ts';
 import { clusterIdIn } from '../../../config/config.ts';
-import { parseYaml } from '../../../config/problems.ts';
+import { parseYaml } from '../../../config/yaml.ts';
 import { ignoreDrError } from '../../../core/errors.ts';
 import { cachedNodes } from '../../../engines/restate/observe/identity.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import { paths } from '../../sandbox/layout.ts';
 import { nodeConfigPath } from '../../sandbox/restate/members.ts';
 import type { Operator, RestateScenario, RestateScene } from '../scenario.ts';
@@ -47,7 +48,7 @@ export const restateWorstDay: RestateScenario = {
 /** Changes the first node only. If several nodes provisioned themselves, they would form several clusters. */
 async function setAutoProvision({ request, nodes }: RestateScene, isOn: boolean): Promise<void> {
   const file = nodeConfigPath(request.dir, nodes[0] ?? '');
-  const text = await readFile(file, 'utf8');
+  const text = await readText(file);
   await replaceFile(file, text.replace(/^auto-provision = .*$/m, `auto-provision = ${isOn}`));
 }
 
@@ -55,7 +56,7 @@ async function setAutoProvision({ request, nodes }: RestateScene, isOn: boolean)
 async function moveToNewMachine({ request }: RestateScene, { app }: Operator): Promise<void> {
   const config = await app.anyConfig();
   const file = paths.config(request.dir);
-  const known = parseYaml(await readFile(file, 'utf8'));
+  const known = parseYaml(await readText(file));
   await rm(file);
   await rm(config.stateDir, { recursive: true, force: true });
   // A repository that the user has supplied may also hold the clusters of earlier drills.
@@ -64,7 +65,7 @@ async function moveToNewMachine({ request }: RestateScene, { app }: Operator): P
   // The repository is unsigned and the configuration has `localRunDir`, so `init` leaves it for a review.
   await ignoreDrError(() => initCommand(app, [], options), 'E_CONSENT_MISSING');
   const unconfirmed = unconfirmedFile(file);
-  if (!isDeepStrictEqual(parseYaml(await readFile(unconfirmed, 'utf8')), known))
+  if (!isDeepStrictEqual(parseYaml(await readText(unconfirmed)), known))
     throw new Error(`${unconfirmed} differs from the configuration that the drill has backed up`);
   await rename(unconfirmed, file);
 }

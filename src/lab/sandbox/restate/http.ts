@@ -1,6 +1,8 @@
 import { Agent } from 'undici';
+import { parseJson } from '../../../core/codec/json.ts';
 import { messageOf } from '../../../core/errors.ts';
 import { errorCode } from '../../../system/files.ts';
+import { readReplyText } from '../../../system/input.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 
@@ -86,9 +88,9 @@ export class HttpApi {
         body: body === undefined ? null : JSON.stringify(body),
       });
       const { statusCode } = response;
-      const text = await response.body.text();
+      const text = await readReplyText(response.body);
       if (statusCode < 300)
-        return { outcome: 'acknowledged', value: text === '' ? undefined : JSON.parse(text) };
+        return { outcome: 'acknowledged', value: text === '' ? undefined : parseJson(text) };
       const reason = `${origin} answered ${statusCode}: ${text}`;
       // A node answers 404 until it has learned of the deployment.
       if (statusCode === 404) return { outcome: 'refused', reason };

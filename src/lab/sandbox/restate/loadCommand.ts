@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import type { z } from 'zod';
 import type { Options } from '../../../cli/options.ts';
 import type { App } from '../../../commands/shared/app.ts';
@@ -9,6 +8,7 @@ import { DrError, usageError } from '../../../core/errors.ts';
 import { plural } from '../../../core/text.ts';
 import { exists } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import { rest } from '../../../system/retry.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
 import { type Counters, countersSchema } from '../results.ts';
@@ -151,7 +151,7 @@ async function runLoad(app: App, { title, call, calls, file, record }: RecordedL
 
 async function readRecord<T>(file: string, schema: z.ZodType<T>): Promise<T | undefined> {
   if (!(await exists(file))) return undefined;
-  const decoded = decodeJson(schema, await readFile(file, 'utf8'));
+  const decoded = decodeJson(schema, await readText(file));
   if (decoded.ok) return decoded.value;
   throw new DrError('E_CORRUPT', { message: `${file} is damaged. Nothing was changed.`, context: { file } });
 }

@@ -1,10 +1,12 @@
-import { cp, readFile, rm } from 'node:fs/promises';
+import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parse, stringify } from 'yaml';
+import { stringify } from 'yaml';
 import type { App } from '../../../commands/shared/app.ts';
+import { parseYaml } from '../../../config/yaml.ts';
 import { usageError } from '../../../core/errors.ts';
 import { METADATA_DIRECTORY } from '../../../engines/restate/nodes/dataLayout.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import { freePorts } from '../../../system/network.ts';
 import type { Clock } from '../../../system/ports.ts';
 import {
@@ -88,7 +90,7 @@ export async function replaceNode(
 }
 
 async function replaceInConfig({ dir }: Sandbox, lost: string, node: Listed['nodes'][number]): Promise<void> {
-  const config = parse(await readFile(paths.config(dir), 'utf8')) as Listed;
+  const config = parseYaml(await readText(paths.config(dir))) as Listed;
   const { name, address } = node;
   const gone = config.nodes.find((one) => one.name === lost);
   const nodes = [

@@ -1,7 +1,9 @@
-import { mkdir, readFile } from 'node:fs/promises';
+import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parse, stringify } from 'yaml';
+import { stringify } from 'yaml';
+import { parseYaml } from '../../../config/yaml.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { readText } from '../../../system/input.ts';
 import { freePorts } from '../../../system/network.ts';
 import { paths, type Sandbox, saveSandbox } from '../layout.ts';
 import { nodeConfig, nodeConfigPath, restateSandboxConfig } from './members.ts';
@@ -32,10 +34,14 @@ export async function createSecondSite(
   await mkdir(join(dir, 'nodes'), { recursive: true });
   await saveSandbox(site);
   for (const id of names) await replaceFile(nodeConfigPath(dir, id), nodeConfig(site, id));
-  const { cluster, repository } = parse(await readFile(paths.config(production.dir), 'utf8'));
+  const { cluster, repository } = parseSections(await readText(paths.config(production.dir)));
   await replaceFile(
     paths.config(dir),
-    stringify({ ...parse(restateSandboxConfig(site)), cluster, repository, ...settings }),
+    stringify({ ...parseSections(restateSandboxConfig(site)), cluster, repository, ...settings }),
   );
   return site;
+}
+
+function parseSections(text: string): Record<string, unknown> {
+  return parseYaml(text) as Record<string, unknown>;
 }

@@ -10,6 +10,7 @@ import { RestateClient } from '../../../engines/restate/client/client.ts';
 import type { RestateCluster } from '../../../engines/restate/cluster.ts';
 import { decodedOrUndefined, decodeNodes } from '../../../engines/restate/format/decode.ts';
 import { replaceFile } from '../../../system/files.ts';
+import { readReplyText } from '../../../system/input.ts';
 import { freePorts } from '../../../system/network.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import { paths, type Sandbox, urlOf } from '../layout.ts';
@@ -199,7 +200,7 @@ async function deployCounters(state: SandboxState): Promise<void> {
         headers: { 'content-type': 'application/json' },
         body,
       });
-      last = await response.body.text();
+      last = await readReplyText(response.body);
       if (response.statusCode < 300) return;
     } catch (error) {
       last = messageOf(error);

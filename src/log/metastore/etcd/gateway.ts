@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { decodeJson, tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { currentValue, type Renewable } from '../../../system/files.ts';
+import { readReplyText } from '../../../system/input.ts';
 import { systemClock } from '../../../system/machine.ts';
 import { parseSocketPath } from '../../../system/network.ts';
 import { retry } from '../../../system/retry.ts';
@@ -34,8 +35,6 @@ export interface Call<Request, Reply> {
   readonly reply: z.ZodType<Reply>;
 }
 
-/** The largest response is a register with the gateway's encoding overhead, or a page of keys. */
-const REPLY_BYTES = 256 * 1024 * 1024;
 /** The pause between two rounds of attempts while the members have no leader. */
 const ELECTION_PAUSE_MS = 100;
 
@@ -66,7 +65,6 @@ export class EtcdGateway {
       connect: createConnector(via, () => currentValue(tls)),
       headersTimeout: requestTimeoutMs,
       bodyTimeout: requestTimeoutMs,
-      maxResponseSize: REPLY_BYTES,
     });
     const identities = new Map<string, Identity>();
     this.#splitGuard = new SplitGuard(endpoints, async (endpoint) => {
@@ -155,7 +153,7 @@ export class EtcdGateway {
     const signal = AbortSignal.timeout(this.#options.requestTimeoutMs);
     try {
       const response = await this.#agent.request({ origin: toOrigin(endpoint), path, method: 'GET', signal });
-      return { status: response.statusCode, text: await response.body.text() };
+      return { status: response.statusCode, text: await readReplyText(response.body) };
     } catch (error) {
       throw noAnswer(endpoint, error);
     }
@@ -272,7 +270,7 @@ export class EtcdGateway {
         body,
         signal: AbortSignal.timeout(this.#options.requestTimeoutMs),
       });
-      const text = await response.body.text();
+      const text = await readReplyText(response.body);
       if (response.statusCode !== 200) {
         const message =
           tryDecodeJson(failureReply, text)?.message ??

@@ -4,7 +4,7 @@ import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { currentValue } from '../../../system/files.ts';
 import { parseSocketPath } from '../../../system/network.ts';
-import { createConnector, toOrigin } from '../../http/connection.ts';
+import { createConnector, splitLines, toOrigin } from '../../http/connection.ts';
 import { EtcdError, isLoginDisabled, noAnswer, refusal } from './failures.ts';
 import { AUTHENTICATE, EtcdGateway, type GatewayOptions } from './gateway.ts';
 
@@ -46,7 +46,7 @@ export async function* streamSnapshot(
       body: '{}',
       signal,
     });
-    for await (const text of splitLines(body)) {
+    for await (const text of splitLines(withFinalNewline(body))) {
       const reply = tryDecodeJson(line, text) ?? { message: `HTTP ${statusCode} ${text.slice(0, 200)}` };
       if ('message' in reply) throw refusal(statusCode, `${endpoint}: ${reply.message}`);
       yield Buffer.from(reply.result.blob, 'base64');
@@ -59,14 +59,14 @@ export async function* streamSnapshot(
   }
 }
 
-async function* splitLines(chunks: AsyncIterable<Buffer>): AsyncIterable<string> {
-  let rest = '';
+/** The body of a failure may lack its newline. */
+async function* withFinalNewline(chunks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
+  let last: number | undefined;
   for await (const chunk of chunks) {
-    const lines = (rest + chunk.toString('latin1')).split('\n');
-    rest = lines.pop() ?? '';
-    yield* lines;
+    last = chunk.at(-1) ?? last;
+    yield chunk;
   }
-  if (rest !== '') yield rest;
+  if (last !== undefined && last !== 10) yield Buffer.of(10);
 }
 
 async function logIn(options: GatewayOptions, endpoint: string): Promise<string | undefined> {

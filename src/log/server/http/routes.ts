@@ -7,7 +7,7 @@ import { toJson, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
 import { compiled } from '../../../core/codec/remembered.ts';
 import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import type { LogletId } from '../../../core/ids.ts';
-import { LIMITS } from '../../../core/limits.ts';
+import { INPUT_LIMITS, LIMITS } from '../../../core/limits.ts';
 import type { Descriptor } from '../../../core/native/descriptor.ts';
 import { decompress } from '../../../system/compression.ts';
 import type { Answer, SealedLoglet, StripePart } from '../../logServer.ts';
@@ -246,7 +246,7 @@ function addJsonRoute<Call extends JsonCall>(server: HttpServer, node: LogServer
   if (!BATCH_CALLS.some((name) => name === call)) return;
   routes.post(
     `/v1/batch/${call}`,
-    { config: { role }, bodyLimit: BATCH_BODY_BYTES },
+    { config: { role }, bodyLimit: INPUT_LIMITS.logServerBatchBytes },
     async (request, reply) => {
       const { calls } = parse(batchRequestSchema, 'body', request.body);
       const run = async (given: unknown) => toCallReply(await execute(request, given));
@@ -255,8 +255,6 @@ function addJsonRoute<Call extends JsonCall>(server: HttpServer, node: LogServer
     },
   );
 }
-
-const BATCH_BODY_BYTES = 4 * 1024 * 1024;
 
 /** The subject of a change, for the audit log. A descriptor is reduced to its log id and loglet id. */
 function subjectOf(body: object): object {

@@ -1,10 +1,11 @@
 import { randomInt } from 'node:crypto';
-import { constants, readFileSync, write } from 'node:fs';
+import { constants, write } from 'node:fs';
 import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { crc32c } from '../../../core/codec/common.ts';
 import { isFileError, move, succeeds, syncDirectory } from '../../../system/durableFile.ts';
+import { readBytesSync } from '../../../system/input.ts';
 
 /**
  * The journal is a ring of sectors. Sectors are numbered without end, and sector n is at index n mod
@@ -145,7 +146,7 @@ export class JournalReader {
   /** Throws if the file may be intact although it cannot be read now, for example without permission. */
   constructor(dataDir: string) {
     try {
-      readFileSync(journalPath(dataDir)).copy(this.#file);
+      readBytesSync(journalPath(dataDir)).copy(this.#file);
     } catch (error) {
       if (!isFileError(error, 'ENOENT', 'EISDIR', 'EIO')) throw error;
       this.#unreadable = error.code === 'ENOENT' ? 'is missing' : `cannot be read (${error.code})`;

@@ -1,5 +1,6 @@
 import { readdir, stat } from 'node:fs/promises';
 import type { RootDatabase } from 'lmdb';
+import { parseJson } from '../../../core/codec/json.ts';
 import { identifyProcess, processIdentitySchema } from '../../../system/processes.ts';
 
 /**
@@ -33,7 +34,7 @@ export function listReaders(root: RootDatabase<Buffer, string>): number[] {
 }
 
 export async function isOwnerAlive(owner: string, { path, readers }: LockedStore): Promise<boolean> {
-  const { pid, startedAt } = processIdentitySchema.parse(JSON.parse(owner));
+  const { pid, startedAt } = processIdentitySchema.parse(parseJson(owner));
   if (readers.includes(pid)) return true;
   // The lock file may have been deleted, or may be read-only. A visible owner is respected even then, unless
   // the directory is only a copy of the one that it uses.

@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { chmod, mkdtemp, realpath, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,6 +16,7 @@ import {
 import type { Entry } from '../../../core/native/chain.ts';
 import type { ServerStatus } from '../../../core/native/logletState.ts';
 import { makeDirectory, syncDirectory } from '../../../system/durableFile.ts';
+import { readTextSync } from '../../../system/input.ts';
 import type { Random } from '../../../system/ports.ts';
 import { identifySelf } from '../../../system/processes.ts';
 import type { InventoryItem, LogServer } from '../../logServer.ts';
@@ -66,7 +67,7 @@ const NEEDED_ADDRESS_BYTES = MAP_BYTES + 2 ** 36;
  * LMDB crashes the process if it cannot create its map, so the limit is checked first. Only Linux reports it.
  */
 function assertAddressSpace(): void {
-  const limits = existsSync('/proc/self/limits') ? readFileSync('/proc/self/limits', 'utf8') : '';
+  const limits = existsSync('/proc/self/limits') ? readTextSync('/proc/self/limits') : '';
   const limit = /^Max address space\s+(\d+)/m.exec(limits)?.[1];
   if (limit === undefined || Number(limit) >= NEEDED_ADDRESS_BYTES) return;
   throw new DrError('E_CONFIG', {

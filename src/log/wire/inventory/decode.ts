@@ -1,7 +1,8 @@
 import type { z } from 'zod';
 import { canonicalJson, sha256 } from '../../../core/canonical.ts';
-import { positionSchema, sequencerSchema } from '../../../core/codec/common.ts';
+import { positionSchema, sequencerSchema, UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
 import { type Descriptors, leanDescriptorSchema } from '../../../core/codec/descriptor.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { compiled, says } from '../../../core/codec/remembered.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
 import type { Position } from '../../../core/ids.ts';
@@ -44,10 +45,10 @@ export async function* decodePagedInventory(
   const rows = new RowDecoder(descriptors);
   const decodePage = (kind: number, json: unknown): [string, readonly LogletState[]] => {
     if (kind === PAGE) {
-      const page = compiled(pageSchema).parse(json);
+      const page = compiled(pageSchema).parse(json, UNTIL_FIRST_PROBLEM);
       return [page.fingerprint, rows.decode(page)];
     }
-    const { fingerprint, checked } = knownPageSchema.parse(json);
+    const { fingerprint, checked } = knownPageSchema.parse(json, UNTIL_FIRST_PROBLEM);
     const states = known.get(fingerprint);
     if (states === undefined) throw brokenInventory('it refers to a page that this client does not hold');
     return [fingerprint, states.map((state) => markChecked(state, checked, descriptors))];
@@ -57,7 +58,7 @@ export async function* decodePagedInventory(
       yield decodeItem(record, descriptors);
       continue;
     }
-    const [fingerprint, states] = decodePage(record.kind, JSON.parse(record.body.toString()));
+    const [fingerprint, states] = decodePage(record.kind, parseJson(record.body.toString()));
     received.set(fingerprint, states);
     for (const state of states) yield { item: 'loglet', state };
   }
@@ -112,7 +113,7 @@ class RowDecoder {
       if (isRowOf(row, known) && nodeset === known.close?.successor.nodeset) return known;
     }
     const [digest, firstHeld, localTail, knownCommitted, sealed, tailAtSeal, activatedAt, close, other] =
-      compiled(stateRowSchema).parse(stateRow);
+      compiled(stateRowSchema).parse(stateRow, UNTIL_FIRST_PROBLEM);
     const descriptor = known?.descriptor ?? this.#decodeDescriptor(descriptorRow, { digest, log, lineage });
     // Each bigint is a separate allocation, and most positions of a copy equal its tail.
     const position = (value: Position): Position => (value === localTail ? localTail : value);
@@ -152,8 +153,9 @@ class RowDecoder {
     json: unknown,
     { digest, log, lineage }: { digest: string; log: number; lineage: readonly LazyEntry[] },
   ): Descriptor {
-    const [logletId, index, start, chainVersion, chainDigest, createdAt, sequencer, parts] =
-      compiled(descriptorRowSchema).parse(json);
+    const [logletId, index, start, chainVersion, chainDigest, createdAt, sequencer, parts] = compiled(
+      descriptorRowSchema,
+    ).parse(json, UNTIL_FIRST_PROBLEM);
     const [
       clusterId,
       durability,
@@ -248,7 +250,7 @@ class RowDecoder {
     }
     const known = values.get(part) as T | undefined;
     if (known !== undefined) return known;
-    const value = validate(JSON.parse(this.#text(part)), schema);
+    const value = validate(parseJson(this.#text(part)), schema);
     values.set(part, value);
     return value;
   }
@@ -289,7 +291,7 @@ function isRowOf([stateRow, , checkedTo]: Row, state: LogletState): boolean {
  * damaged.
  */
 function validate<T>(json: unknown, schema: z.ZodType<T>): T {
-  const parsed = compiled(schema).safeParse(json);
+  const parsed = compiled(schema).safeParse(json, UNTIL_FIRST_PROBLEM);
   if (parsed.success) return parsed.data;
   throw new UnknownVersion('the descriptor of a loglet', parsed.error);
 }

@@ -140,14 +140,16 @@ class GcsClient implements BucketClient {
             ? { validation: false }
             : { start: range.from, end: range.from + range.length - 1 },
         );
+      let declaredBytes = 0;
       // The SDK throws an uncaught error if a response arrives for a destroyed stream. Until the response,
       // its own timeout closes the connection.
-      body.once('response', () => {
+      body.once('response', ({ headers }) => {
+        declaredBytes = Number(headers['content-length']);
         const stop = () => setImmediate(() => body.destroy(new Error('the download stalled')));
         if (attempt.signal.aborted) stop();
         else attempt.signal.addEventListener('abort', stop);
       });
-      return Buffer.concat(await readChunks(body, attempt));
+      return Buffer.concat(await readChunks(body, attempt, () => declaredBytes));
     });
   }
 

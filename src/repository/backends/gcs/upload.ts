@@ -1,7 +1,9 @@
 import { createHash, randomUUID } from 'node:crypto';
 import type { Storage } from '@google-cloud/storage';
 import { request as send } from 'undici';
+import { parseJson } from '../../../core/codec/json.ts';
 import { sumBy } from '../../../core/compare.ts';
+import { readReplyText } from '../../../system/input.ts';
 import { withOutsideDispatcher } from '../../../system/proxyDispatcher.ts';
 import { type Attempt, streamUpload } from '../progress.ts';
 
@@ -46,7 +48,7 @@ export async function uploadToGcs(storage: Storage, upload: GcsUpload, attempt: 
   if (isAnonymous)
     return await withOutsideDispatcher(url, async (dispatcher) => {
       const { statusCode, body } = await send(url, { ...request, dispatcher });
-      assertStored(statusCode, await body.text());
+      assertStored(statusCode, await readReplyText(body));
     });
   const { status, data } = await storage.authClient.request<string>({
     ...request,
@@ -66,7 +68,7 @@ function assertStored(status: number, body: string): void {
 /** A proxy may answer with text instead of the API's JSON. */
 function parseError(body: string): { readonly message?: string; readonly errors?: unknown } {
   try {
-    return JSON.parse(body).error ?? {};
+    return (parseJson(body) as { error?: object }).error ?? {};
   } catch {
     return {};
   }

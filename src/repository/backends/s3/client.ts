@@ -109,7 +109,8 @@ export function createSender(client: S3Client): Sender {
         const result = await next(args);
         attempt.progress();
         const response = result.response as RawResponse;
-        response.body = Readable.from(await readChunks(response.body, attempt));
+        const declaredBytes = (): number => Number(response.headers['content-length']);
+        response.body = Readable.from(await readChunks(response.body, attempt, declaredBytes));
         assertFromStore(response);
         return result;
       },

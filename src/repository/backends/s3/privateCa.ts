@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import tls, { type SecureContext } from 'node:tls';
 import { messageOf, PortError } from '../../../core/errors.ts';
 import { filesNow } from '../../../system/files.ts';
-import { readSecretFile } from '../../../system/secretFile.ts';
+import { readSecretFile } from '../../../system/input.ts';
 import { CORRECT_IT } from '../bucketFailures.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { selectEnvironment } from '../credentials.ts';

@@ -3,6 +3,7 @@ import {
   type ListObjectVersionsOutput,
   type ObjectVersion,
 } from '@aws-sdk/client-s3';
+import { parseJson } from '../../../core/codec/json.ts';
 import { isPortError } from '../../../core/errors.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
@@ -80,7 +81,7 @@ export class S3Versions {
   async *histories(prefix: string, range: KeyRange = {}): AsyncIterable<History> {
     let pending: { name: string; versions: Version[] } | undefined;
     const pages = followTokens((token, index) => {
-      const marker: Marker = token === undefined ? { KeyMarker: range.after } : JSON.parse(token);
+      const marker: Marker = token === undefined ? { KeyMarker: range.after } : (parseJson(token) as Marker);
       return this.#page(prefix, { ...marker, MaxKeys: choosePageSize(index, range) }, index === 0);
     });
     for await (const { versions } of checkPages(`versions of ${prefix}`, pages, this.#requests.interrupt)) {

@@ -1,5 +1,6 @@
 import { crc32c } from '../../../core/codec/common.ts';
 import { messageOf } from '../../../core/errors.ts';
+import { INPUT_LIMITS } from '../../../core/limits.ts';
 import { compress, decompress, mayCompressTo } from '../../../system/compression.ts';
 import { broken, replaceChecksums } from './dataObject.ts';
 
@@ -13,7 +14,7 @@ import { broken, replaceChecksums } from './dataObject.ts';
 const MAGIC = Buffer.from('VLDB');
 
 /** No larger object is compressed, so that a reader can bound its memory even if a name is wrong. */
-const MAX_BYTES = 32 * 1024 * 1024;
+const MAX_BYTES = INPUT_LIMITS.inflatedDataBytes;
 
 /** Returns the compressed form of an encoded object, or the object itself if it does not shrink enough. */
 export async function compressObject(bytes: Buffer): Promise<Buffer> {

@@ -12,7 +12,7 @@ import {
 import { sumBy } from '../../../core/compare.ts';
 import { messageOf } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
-import { MIB } from '../../../core/quantities.ts';
+import { INPUT_LIMITS } from '../../../core/limits.ts';
 import { decodeSigned, encodeDocument, padded, withDigest } from '../snapshots/format.ts';
 import { momentChangeSchema, type Rank, setAsideSchema } from './moment.ts';
 
@@ -25,7 +25,6 @@ import { momentChangeSchema, type Rank, setAsideSchema } from './moment.ts';
 const MAGIC = Buffer.from('VLB1');
 const LENGTH_BYTES = 4;
 const DIGEST_BYTES = 32;
-const MOST_INFLATED_BYTES = 256 * MIB;
 
 export const logletSpanSchema = spanSchema.extend({
   logId: logIdSchema,
@@ -88,7 +87,7 @@ function inflate(stored: Uint8Array): Decoded<Buffer> {
   if (sha256(body) !== Buffer.from(stored.subarray(-DIGEST_BYTES)).toString('hex'))
     return { ok: false, problem: 'It does not match its checksum.' };
   try {
-    const options = { maxOutputLength: MOST_INFLATED_BYTES };
+    const options = { maxOutputLength: INPUT_LIMITS.inflatedBatchBytes };
     return { ok: true, value: inflateRawSync(body.subarray(MAGIC.length), options) };
   } catch (error) {
     return { ok: false, problem: `It cannot be decompressed: ${messageOf(error)}.` };

@@ -11,8 +11,10 @@ import {
   toJson,
   versionSchema,
 } from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { SameText } from '../../../core/codec/remembered.ts';
 import { logId as asLogId, type ClusterId, type LogId, recoveryId } from '../../../core/ids.ts';
+import { INPUT_LIMITS, tooLarge } from '../../../core/limits.ts';
 import { type Chain, chainDigest, chainProblems } from '../../../core/native/chain.ts';
 import type { Generation } from '../../../core/native/generation.ts';
 
@@ -210,9 +212,7 @@ export type OpeningDocument = z.infer<typeof openingSchema>;
 type GapDocument = z.infer<typeof gapSchema>;
 export type LogDocument = SnapshotDocument | FenceDocument | OpeningDocument | GapDocument;
 
-/** Limits the size of a document in memory. A chain of a million segments fits. */
-const DOCUMENT_BYTES = 1024 * 1024 * 1024;
-const TOO_LARGE = { ok: false, problem: 'It is too large to be valid.' } as const;
+const TOO_LARGE = { ok: false, problem: tooLarge(INPUT_LIMITS.textBytes).message } as const;
 
 /** Adds `digest`, the SHA-256 of the canonical form of the rest of the document. */
 export function withDigest<T extends object>(document: T): T & { digest: string } {
@@ -228,7 +228,7 @@ export function encodeDocument(document: object): Uint8Array {
  * chain.
  */
 export function decodeLogDocument(bytes: Uint8Array): Decoded<LogDocument | CompactSnapshot> {
-  if (bytes.length > DOCUMENT_BYTES) return TOO_LARGE;
+  if (bytes.length > INPUT_LIMITS.textBytes) return TOO_LARGE;
   const text = new TextDecoder().decode(bytes);
   if (text.includes('"packed":')) return decodeSignedText(compactSnapshotSchema, text, 2);
   // Cache the result: a document is decoded after it is written, when it is looked up, and as the next one's
@@ -262,7 +262,7 @@ export function decodeSigned<T extends { digest: string }>(
   schema: z.ZodType<T>,
   bytes: Uint8Array,
 ): Decoded<T> {
-  return bytes.length > DOCUMENT_BYTES
+  return bytes.length > INPUT_LIMITS.textBytes
     ? TOO_LARGE
     : decodeSignedText(schema, new TextDecoder().decode(bytes));
 }
@@ -283,7 +283,7 @@ const WRONG_DIGEST = { ok: false, problem: 'It does not match its own digest.' }
 
 /** One wrong bit can raise a document's version. Its digest then still fits the version that was written. */
 function hasAlteredVersion(text: string, knownVersion: number): boolean {
-  const { digest, schemaVersion: declared, ...rest } = JSON.parse(text) as Record<string, unknown>;
+  const { digest, schemaVersion: declared, ...rest } = parseJson(text) as Record<string, unknown>;
   const known = Array.from({ length: knownVersion }, (_, index) => index + 1);
   try {
     return known.some(

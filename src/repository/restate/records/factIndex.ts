@@ -1,6 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
+import { UNTIL_FIRST_PROBLEM } from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { sumBy } from '../../../core/compare.ts';
 import type { RecordFacts } from '../../../core/restate/logs/records.ts';
 import { type PackedRun, unpackRun } from './packedRuns.ts';
@@ -106,7 +108,7 @@ export function decodeFactIndex(content: Buffer, from: bigint): IndexedFact[] {
   const end = content.length - MAGIC.length - LENGTH_BYTES;
   const deflated = content.subarray(end - content.readUInt32BE(end), end);
   const json = inflateRawSync(deflated, { maxOutputLength: LARGE.chunkBytes });
-  const { rows, names } = indexSchema.parse(JSON.parse(json.toString()));
+  const { rows, names } = indexSchema.parse(parseJson(json.toString()), UNTIL_FIRST_PROBLEM);
   const found: IndexedFact[] = [];
   let [lsn, createdAt] = [from, 0];
   for (let at = 0; at < rows.length; at += ROW_LENGTH) {

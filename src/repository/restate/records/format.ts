@@ -3,9 +3,17 @@ import { promisify } from 'node:util';
 import { constants, inflateRaw, inflateRawSync } from 'node:zlib';
 import { z } from 'zod';
 import type { Decoded } from '../../../core/codec/chain.ts';
-import { digestSchema, positionSchema, toBuffer, toJson } from '../../../core/codec/common.ts';
+import {
+  digestSchema,
+  positionSchema,
+  toBuffer,
+  toJson,
+  UNTIL_FIRST_PROBLEM,
+} from '../../../core/codec/common.ts';
+import { parseJson } from '../../../core/codec/json.ts';
 import { sumBy } from '../../../core/compare.ts';
 import { UnknownVersion } from '../../../core/errors.ts';
+import { INPUT_LIMITS } from '../../../core/limits.ts';
 import type { History, Progress } from '../../../core/restate/restore/history.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { decodeSigned, encodeDocument, withDigest } from '../../native/snapshots/format.ts';
@@ -155,7 +163,7 @@ const HEAD_BYTES = 256 * 1024;
 const CHUNK_HEAD_BYTES = 1024;
 const INLINE_DEFLATED_BYTES = 16 * 1024;
 const LARGE_DEFLATED_BYTES = 8 * 1024 * 1024;
-const INFLATE = { maxOutputLength: 1024 * 1024 * 1024, chunkSize: 1024 * 1024 };
+const INFLATE = { maxOutputLength: INPUT_LIMITS.inflatedRecordsBytes, chunkSize: 1024 * 1024 };
 
 interface Encoded {
   readonly stored: Buffer;
@@ -270,7 +278,7 @@ async function computeDigest(bytes: Uint8Array): Promise<Buffer> {
 
 function parseHead(content: Buffer): z.infer<typeof headSchema> {
   const end = LENGTH_BYTES + content.readUInt32BE(0);
-  return headSchema.parse(JSON.parse(content.toString('utf8', LENGTH_BYTES, end)));
+  return headSchema.parse(parseJson(content.toString('utf8', LENGTH_BYTES, end)), UNTIL_FIRST_PROBLEM);
 }
 
 function describeContent(key: string, start: Uint8Array): Decoded<RecordObject> {

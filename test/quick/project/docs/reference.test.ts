@@ -11,6 +11,7 @@ import { alarmsPage } from '../../../support/reference/alarms.ts';
 import { commandsPage } from '../../../support/reference/commands.ts';
 import { findingsPage } from '../../../support/reference/findings.ts';
 import { libraryPage } from '../../../support/reference/library.ts';
+import { limitsPage } from '../../../support/reference/limits.ts';
 import { metricsPage } from '../../../support/reference/metrics.ts';
 
 test.each([
@@ -18,6 +19,7 @@ test.each([
   ['commands.md', commandsPage],
   ['findings.md', findingsPage],
   ['library.md', libraryPage],
+  ['limits.md', limitsPage],
   ['metrics.md', metricsPage],
 ])('docs/reference/%s is up to date (`npm run docs` regenerates it)', async (file, generate) => {
   await expect(await generate()).toMatchFileSnapshot(`../../../../docs/reference/${file}`);

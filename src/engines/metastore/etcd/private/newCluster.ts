@@ -1,9 +1,10 @@
-import { readFile, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { PortError } from '../../../../core/errors.ts';
 import { plural } from '../../../../core/text.ts';
 import { exists, makeDirectory, orMissing } from '../../../../system/durableFile.ts';
 import { replaceFile } from '../../../../system/files.ts';
+import { readText } from '../../../../system/input.ts';
 import { assertCarriedOver, nameKeys } from '../../privateRestore.ts';
 import { compareDatabases, databaseFile, markCompacted } from './database.ts';
 import { type NewMember, type PrivateContext, withIsolated } from './server.ts';
@@ -86,7 +87,7 @@ async function restoreOnce(context: PrivateContext, member: NewMember, snapshot?
  */
 async function raiseRevisionOnce(context: PrivateContext, member: NewMember): Promise<bigint> {
   const marker = `${member.dataDir}.raised`;
-  const earlier = await readFile(marker, 'utf8').catch(orMissing);
+  const earlier = await readText(marker).catch(orMissing);
   if (earlier !== undefined) return BigInt(earlier);
   const current = await withIsolated(context, member, async (etcd) => {
     await etcd.unblock();

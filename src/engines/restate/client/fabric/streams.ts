@@ -168,7 +168,8 @@ export class MessageReader {
     if (full === this.#prefix) {
       this.#size = full.readUInt32BE(1);
       if (full[0] !== 0) throw new RangeError('the reply is not an uncompressed gRPC message');
-      if (this.#size > MESSAGE_BYTES) throw new RangeError(`a reply of ${this.#size} bytes is too large`);
+      if (this.#size > MESSAGE_BYTES)
+        throw new RangeError(`a reply of ${this.#size} bytes is too large (the limit is ${MESSAGE_BYTES})`);
       this.#target = Buffer.allocUnsafe(Math.min(this.#size, START_BYTES));
       this.#filled = 0;
     } else if (full !== undefined && full.length < this.#size) {

@@ -1,0 +1,139 @@
+import { constants } from 'node:buffer';
+import { closeSync, createReadStream, fstatSync, openSync, readSync } from 'node:fs';
+import { type FileHandle, open, stat } from 'node:fs/promises';
+import { TextDecoder } from 'node:util';
+import { JsonGauge } from '../core/codec/json.ts';
+import { INPUT_LIMITS, OverLimit, tooLarge } from '../core/limits.ts';
+import { MIB } from '../core/quantities.ts';
+
+/**
+ * The only reader of whole files and of whole replies. A mistyped path may name a database or a device, and a
+ * wrong address may answer without end, so each function stops at a limit and throws `OverLimit`.
+ */
+
+/** Collects a stream, and ends it at the limit. */
+export async function collectChunks(
+  chunks: AsyncIterable<unknown>,
+  { limit, subject, onChunk }: { readonly limit: number; readonly subject: string; onChunk?(): void },
+): Promise<Buffer[]> {
+  const collected: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of chunks as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    if (bytes > limit) throw tooLarge(limit, subject);
+    collected.push(chunk);
+    onChunk?.();
+  }
+  return collected;
+}
+
+export async function readReplyText(body: AsyncIterable<unknown>): Promise<string> {
+  const chunks = await collectChunks(body, { limit: INPUT_LIMITS.replyBytes, subject: 'The reply' });
+  return Buffer.concat(chunks).toString();
+}
+
+/** A pipe, a device and a file in /proc have no size, and are read in chunks until they end. */
+const CHUNK_BYTES = 64 * 1024;
+/** One read takes less than 2 GiB. */
+const MOST_READ_BYTES = 1024 * MIB;
+
+export async function readBytes(path: string, limit: number = INPUT_LIMITS.textBytes): Promise<Buffer> {
+  const file = await open(path);
+  try {
+    const { size } = await file.stat();
+    if (size > limit) throw tooLarge(limit, path);
+    if (size === 0) {
+      const bounds = { limit: Math.min(limit, INPUT_LIMITS.pipeBytes), subject: path };
+      return Buffer.concat(await collectChunks(readToEnd(file), bounds));
+    }
+    const bytes = Buffer.allocUnsafeSlow(size);
+    let length = 0;
+    while (length < size) {
+      const { bytesRead } = await file.read(bytes, length, Math.min(size - length, MOST_READ_BYTES));
+      if (bytesRead === 0) break;
+      length += bytesRead;
+    }
+    return bytes.subarray(0, length);
+  } finally {
+    await file.close();
+  }
+}
+
+async function* readToEnd(file: FileHandle): AsyncIterable<Buffer> {
+  const chunk = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+  for (;;) {
+    const { bytesRead } = await file.read(chunk, 0, CHUNK_BYTES);
+    if (bytesRead === 0) return;
+    yield Buffer.from(chunk.subarray(0, bytesRead));
+  }
+}
+
+export function readBytesSync(path: string, limit: number = INPUT_LIMITS.textBytes, subject = path): Buffer {
+  const descriptor = openSync(path, 'r');
+  try {
+    const { size } = fstatSync(descriptor);
+    const chunks: Buffer[] = [];
+    for (let total = 0; Math.max(size, total) <= limit; ) {
+      const chunk = Buffer.allocUnsafe(Math.max(size - total, CHUNK_BYTES));
+      const length = readSync(descriptor, chunk);
+      if (length === 0) return Buffer.concat(chunks);
+      chunks.push(chunk.subarray(0, length));
+      total += length;
+    }
+    throw tooLarge(limit, subject);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Reads a file as people save it: as UTF-8 or UTF-16, and without its byte order mark. */
+export async function readText(path: string, limit: number = INPUT_LIMITS.textBytes): Promise<string> {
+  return decodeText(await readBytes(path, limit), path);
+}
+
+export function readTextSync(path: string): string {
+  return decodeText(readBytesSync(path), path);
+}
+
+/** Reads a token, password, certificate or key. The caller's error should name the file. */
+export function readSecretFile(path: string): string {
+  return decodeText(readBytesSync(path, INPUT_LIMITS.secretBytes, 'It'), path);
+}
+
+/** A smaller file can be held twice, as bytes and as text, before its parser refuses it. */
+const LARGE_BYTES = 64 * MIB;
+
+/** Like `readText`, but checks a large file against the limits of JSON before it takes any memory. */
+export async function readJsonText(path: string): Promise<string> {
+  const { size } = await stat(path);
+  if (size > LARGE_BYTES && size <= INPUT_LIMITS.textBytes) {
+    await gaugeFile(path).catch((error: unknown) => {
+      throw error instanceof OverLimit ? new OverLimit(`Cannot read ${path}. ${error.message}`) : error;
+    });
+  }
+  return await readText(path);
+}
+
+async function gaugeFile(path: string): Promise<void> {
+  const gauge = new JsonGauge();
+  let decoder: TextDecoder | undefined;
+  for await (const chunk of createReadStream(path, { highWaterMark: MIB })) {
+    decoder ??= new TextDecoder(findEncoding(chunk));
+    gauge.add(decoder.decode(chunk, { stream: true }));
+  }
+}
+
+/** Windows PowerShell writes UTF-16 with a byte order mark. Neither mark is valid UTF-8. */
+function findEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' {
+  const mark = bytes.length % 2 === 0 ? bytes.toString('hex', 0, 2) : '';
+  if (mark === 'fffe') return 'utf-16le';
+  return mark === 'feff' ? 'utf-16be' : 'utf-8';
+}
+
+function decodeText(bytes: Buffer, path: string): string {
+  // The longest string is a few characters short of the largest limit.
+  if (bytes.length > constants.MAX_STRING_LENGTH) throw tooLarge(INPUT_LIMITS.textBytes, path);
+  const encoding = findEncoding(bytes);
+  if (encoding === 'utf-8') return bytes.toString('utf8', bytes.toString('hex', 0, 3) === 'efbbbf' ? 3 : 0);
+  return (encoding === 'utf-16be' ? bytes.swap16() : bytes).toString('utf16le', 2);
+}

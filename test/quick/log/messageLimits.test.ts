@@ -1,0 +1,36 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { type AddressInfo, createServer as createTcpServer } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { MIB } from '../../../src/core/quantities.ts';
+import { Connection } from '../../../src/log/http/connection.ts';
+import { Connection as ZooKeeperConnection } from '../../../src/log/zookeeper/connection.ts';
+
+test('a client stops reading a reply at the limit', async () => {
+  const server = createServer((_, response) => void response.write(Buffer.alloc(2 * MIB))).listen(
+    0,
+    '127.0.0.1',
+  );
+  await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const connection = new Connection({ url, requestTimeoutMs: 60_000 });
+  onTestFinished(async () => {
+    await connection.close();
+    server.close();
+  });
+  await expect(connection.ask({ subject: 'get', path: '/', replyBytes: MIB })).rejects.toThrow(
+    'The reply is larger than 1 MiB.',
+  );
+});
+
+test('a ZooKeeper client does not wait for a reply that declares too many bytes', async () => {
+  const server = createTcpServer((socket) => socket.on('error', () => {}).write('HTTP/1.1 400'));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+  const { port } = server.address() as AddressInfo;
+  const connection = new ZooKeeperConnection(
+    { host: '127.0.0.1', port },
+    { auth: undefined, tls: undefined },
+  );
+  await expect(connection.ready).rejects.toThrow('larger than 384 MiB');
+});
