@@ -6,13 +6,20 @@ import { type Clock, steadyClock } from '../../system/ports.ts';
 import { rest, retry } from '../../system/retry.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import { type Attempt, TimedOut, withTimeout } from './progress.ts';
-import { Throttling } from './throttling.ts';
+import {
+  type Access,
+  ORDINARY_ATTEMPTS,
+  type Pauses,
+  type RetriedRequest,
+  Retries,
+  USUAL_PAUSES,
+} from './retries.ts';
 import { currentWaitLimit } from './waitLimit.ts';
 
 export interface RequestOptions {
   /** Receives a notice while the store is throttling. */
   readonly warn?: ((message: string) => void) | undefined;
-  /** Once this is aborted, long listings fail and requests no longer wait for a throttling store. */
+  /** Once this is aborted, long listings fail and requests get only their ordinary attempts. */
   readonly interrupt?: AbortSignal | undefined;
   /** How long a request may make no progress. */
   readonly requestTimeoutMs?: number;
@@ -27,20 +34,8 @@ export interface Service {
   /** Reads the credentials from their source again, and returns whether they have changed. */
   reloadCredentials?(): Promise<boolean>;
   describe(error: unknown): StoreFailure;
-  readonly retries?: Retries;
+  readonly retries?: Pauses;
 }
-
-interface Retries {
-  readonly everyMs: number;
-  /** While the server answers 503, a request is retried for this long, even after its last attempt. */
-  readonly busyForMs: number;
-  /** The pause after such an attempt. */
-  readonly busyEveryMs: number;
-}
-
-const RETRIES: Retries = { everyMs: 200, busyForMs: 10_000, busyEveryMs: 200 };
-/** There is no limit on the total time, because one attempt may take long while it makes progress. */
-const ATTEMPTS = 3;
 
 /**
  * Further requests wait here, where their timeout has not begun. A storage client must therefore allow this many
@@ -63,7 +58,7 @@ export class Requester {
   readonly #requestTimeoutMs: number;
   readonly #firstAnswerMs: number;
   readonly #clock: Clock;
-  readonly #throttling: Throttling;
+  readonly #retries: Retries;
   readonly #turns = new Semaphore(REQUESTS_AT_A_TIME);
   readonly #closing = new AbortController();
   /** Aborted when the repository is closed or the process is interrupted. */
@@ -78,86 +73,67 @@ export class Requester {
     const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {}, interrupt } = options;
     this.interrupt = interrupt;
     this.#clock = clock;
-    this.#throttling = new Throttling(clock, warn);
+    this.#retries = new Retries(clock, service.retries ?? USUAL_PAUSES, warn);
     this.#ending = interrupt ? AbortSignal.any([this.#closing.signal, interrupt]) : this.#closing.signal;
-    // Every paused request listens to this signal.
-    setMaxListeners(0, this.#ending);
+    // Every paused request listens to one of these signals.
+    setMaxListeners(0, this.#ending, this.#closing.signal);
     this.#service = service;
     this.#requestTimeoutMs = requestTimeoutMs;
     this.#firstAnswerMs = Math.min(firstAnswerMs, requestTimeoutMs);
   }
 
   read<T>(subject: string, request: (attempt: Attempt) => Promise<T>): Promise<T> {
-    return this.#send(subject, { writes: false }, request);
+    return this.#send(subject, 'read', request);
   }
 
   /** Throws `outcomeUnknown` if any attempt may have taken effect. */
   write<T>(subject: string, request: (attempt: Attempt) => Promise<T>): Promise<T> {
-    return this.#send(subject, { writes: true }, request);
+    return this.#send(subject, 'write', request);
   }
 
-  /** Ends the requests that are waiting for a throttling store, so that they do not keep the process alive. */
+  /** Ends the requests that are waiting for another attempt, so that they do not keep the process alive. */
   close(): void {
     this.#closing.abort();
   }
 
-  async #send<T>(
-    subject: string,
-    { writes }: { readonly writes: boolean },
-    request: (attempt: Attempt) => Promise<T>,
-  ): Promise<T> {
-    const { everyMs, busyForMs, busyEveryMs } = this.#service.retries ?? RETRIES;
-    const startedAt = this.#clock.now();
-    const limit = currentWaitLimit();
-    /** The throttled attempts, which do not count towards the limit. */
-    let pauses = 0;
-    let pauseMs = everyMs;
-    let mayRetry = false;
+  async #send<T>(subject: string, access: Access, request: (attempt: Attempt) => Promise<T>): Promise<T> {
+    const history: RetriedRequest = {
+      access,
+      startedAt: this.#clock.now(),
+      limit: currentWaitLimit(),
+      failures: 0,
+      throttled: 0,
+    };
+    // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
     let unknown: PortError | undefined;
-    const once = async (earlier: number): Promise<T> => {
-      mayRetry = false;
-      if (!this.#hasAnswered) await this.#prepare(subject);
-      const renewals = this.#renewals;
+    for (;;) {
+      let renewals = this.#renewals;
       try {
+        if (!this.#hasAnswered) await this.#prepare(subject);
+        renewals = this.#renewals;
         const result = await this.#turns.take(() =>
           withTimeout(this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs, request),
         );
         this.#hasAnswered = true;
-        this.#throttling.served();
+        this.#retries.served(access);
         return result;
       } catch (error) {
-        if (isPortError(error)) throw error;
+        if (isPortError(error)) throw unknown ?? error;
         if (error instanceof TimedOut && !this.#hasAnswered)
           this.#silentUntil = systemClock.now() + SILENCE_MS;
         // The SDK's error is not kept as the cause, because it holds the request with its credentials.
         const found = this.#service.describe(error);
-        const failure = toPortError(subject, found, { writes });
+        const failure = toPortError(subject, found, { writes: access === 'write' });
         this.#hasAnswered ||= found.status !== undefined;
         if (failure.failure === 'outcomeUnknown') unknown ??= failure;
-        const throttledMs = this.#throttling.pauseAfter(found, { startedAt, pauses, limit });
-        // After an interrupt, a request still gets the ordinary attempts, so that the current write can finish.
-        if (throttledMs !== undefined && !this.#ending.aborted) {
-          pauses += 1;
-          pauseMs = 0;
-          await rest(this.#clock, throttledMs, this.#ending);
-          mayRetry = !this.#closing.signal.aborted;
-          throw failure;
-        }
-        const isBusy = found.status === 503;
-        pauseMs = isBusy ? busyEveryMs : everyMs;
-        const hasAttemptsLeft =
-          earlier - pauses + 1 < ATTEMPTS || (isBusy && this.#clock.now() - startedAt < busyForMs);
         if (failure.failure === 'denied') await this.#reloadCredentials();
-        const isCorrected = found.isCorrected === true || this.#renewals !== renewals;
-        mayRetry = hasAttemptsLeft && !this.#closing.signal.aborted && (failure.isTransient || isCorrected);
-        throw failure;
+        const mayPass = failure.isTransient || found.isCorrected === true || this.#renewals !== renewals;
+        const isInterrupted = this.#ending.aborted;
+        const pause = this.#retries.pauseAfter(history, { found, mayPass, isInterrupted });
+        if (pause !== undefined)
+          await rest(this.#clock, pause.ms, pause.isExtra ? this.#ending : this.#closing.signal);
+        if (pause === undefined || this.#closing.signal.aborted) throw unknown ?? failure;
       }
-    };
-    try {
-      return await retry(this.#clock, { everyMs: () => pauseMs }, once, () => mayRetry);
-    } catch (error) {
-      // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
-      throw unknown ?? error;
     }
   }
 
@@ -191,7 +167,7 @@ export class Requester {
         throw new NoCredentials('denied', { subject, message });
       }
     };
-    const schedule = { attempts: ATTEMPTS, everyMs: RETRIES.everyMs };
+    const schedule = { attempts: ORDINARY_ATTEMPTS, everyMs: USUAL_PAUSES.everyMs };
     await retry(this.#clock, schedule, authenticate, (error) => isPortError(error, 'unavailable'));
   }
 }

@@ -4,7 +4,7 @@ import type { StoreFailure } from './bucketFailures.ts';
 import type { ListRequest, Page } from './listing.ts';
 import type { Attempt } from './progress.ts';
 import type { Requester, Service } from './requester.ts';
-import { UNREADABLE_ON_MINIO } from './throttling.ts';
+import { UNREADABLE_ON_MINIO } from './retries.ts';
 
 /** The number of other objects that are tried before the store counts as failing. */
 const CONTROLS = 3;

@@ -4,16 +4,16 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 export class WaitLimit {
   /** Set when the operation has ended. A task that it started and that outlives it has no limit. */
   isLifted = false;
-  readonly #forMs: number;
+  readonly forMs: number;
   #deadline: number | undefined;
 
   constructor(forMs: number) {
-    this.#forMs = forMs;
+    this.forMs = forMs;
   }
 
   /** The time runs from the first call, which is made when the first request is throttled. */
   remainingMs(now: number): number {
-    this.#deadline ??= now + this.#forMs;
+    this.#deadline ??= now + this.forMs;
     return this.#deadline - now;
   }
 }

@@ -120,6 +120,13 @@ export function bucketContract(name: string, service: () => CloudService): void 
       expect(await faulty.putIfAbsent('k', bytes('x'))).toBe('created');
     });
 
+    test('keeps retrying a request after the store has served another', async () => {
+      const faults: Fault[] = [undefined, 500, 500, 500, 500];
+      const { faulty } = await openFaulty(() => faults.shift());
+      expect(await faulty.storedAt?.('k')).toBeUndefined();
+      expect(await faulty.putIfAbsent('k', bytes('x'))).toBe('created');
+    });
+
     test('an upload that is damaged in transit is not stored', async () => {
       const { direct, faulty } = await openFaulty(() => 'damage request');
       await expect(faulty.putIfAbsent('k', bytes('payload'))).rejects.toMatchObject({ failure: 'corrupt' });
