@@ -1,2 +1,2 @@
-export { applyRepair } from './native/apply.ts';
+export { repairChosen } from './native/apply.ts';
 export { planRepair } from './native/plan.ts';

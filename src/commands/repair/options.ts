@@ -7,7 +7,8 @@ export const repair = [
     summary: 'restore missing and damaged copies',
     description:
       'Completes under-replicated segments and replaces damaged entries from intact copies, ' +
-      'while appends continue. It also copies restored segments from the repository to the LogServers. ' +
+      'while appends continue. Segments on fewer servers than `nodesetSize` get more copies, and a log whose ' +
+      'last loglet has too few servers is reconfigured first. It also copies restored segments from the repository to the LogServers. ' +
       'It waits for unreachable servers unless you name them with --replace. ' +
       'Without --apply, it only prints the plan.',
     examples: ['vlog-dr repair --apply', 'vlog-dr repair --replace s3 --bandwidth 50 --apply'],

@@ -1,6 +1,7 @@
 import { positionsIn } from '../../../core/archive.ts';
 import { sumBy } from '../../../core/compare.ts';
-import { isPortError, messageOf } from '../../../core/errors.ts';
+import { DrError, isPortError, messageOf } from '../../../core/errors.ts';
+import type { LogId, LogletId } from '../../../core/ids.ts';
 import { encodeLogStep } from '../../../core/logSteps.ts';
 import {
   type CopyRepair,
@@ -12,8 +13,10 @@ import {
   type SegmentRepair,
 } from '../../../core/native/repair.ts';
 import { byName, capital, inflect, listOf, names, plural } from '../../../core/text.ts';
+import { logContext } from '../../../engines/native/cluster.ts';
 import { eachLog, Room } from '../../../engines/native/manyLogs.ts';
 import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
+import { observeReconfigure } from '../../../engines/native/reconfigure/observe.ts';
 import { recordCopies } from '../../../engines/native/verify/recordCopies.ts';
 import {
   closeCopies,
@@ -23,8 +26,10 @@ import {
   repairCopy,
 } from '../../../engines/native/verify/repairCopies.ts';
 import type { LogRepairInput } from '../../../engines/native/verify/repairInput.ts';
+import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import type { Draft } from '../../../plans/plan.ts';
-import { applier, type Procedure, runSteps, summarized } from '../../../plans/steps.ts';
+import { applier, completePlan, type Procedure, runSteps, summarized } from '../../../plans/steps.ts';
+import type { Journal } from '../../../runs/journal.ts';
 import { type Step, type StepResult, stepResult } from '../../../runs/step.ts';
 import { Pace } from '../../../system/pace.ts';
 import { SendWindow } from '../../../system/sendWindow.ts';
@@ -73,6 +78,25 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
       });
     });
   };
+  const { toEnd = [] } = plan;
+  const endSteps = toEnd.map(
+    ({ logId, logletId }): Step<Input> => ({
+      name: encodeLogStep({ logId, action: 'reconfigure' }),
+      describe: `Seal loglet ${logletId} of log ${logId}, which has too few servers, and continue in a new one on more servers.`,
+      run: (input) => endLoglet(input, logId, logletId),
+      onError: (error) => {
+        if (!(error instanceof DrError) && !isPortError(error)) throw error;
+        failed.push({ step: encodeLogStep({ logId, action: 'reconfigure' }), message: error.message });
+      },
+    }),
+  );
+  // The ends of these segments are not known when the plan is made, so their copies are planned by the step.
+  const copyEnded = async (input: Input): Promise<RepairCounts> => {
+    const ended = new Set(toEnd.map(({ logletId }) => logletId));
+    const result = await repairChosen(input, plan, (_, { logletId }) => ended.has(logletId));
+    failed.push(...result.failed);
+    return { added: result.added, healed: result.healed };
+  };
   return {
     steps: [
       ...plan.descriptors.map((one) =>
@@ -86,6 +110,15 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
         }),
       ),
       { inner: plan.logs.flatMap(logSteps), run: repairLogs },
+      { inner: endSteps, run: (input) => eachLog(endSteps, (step) => runSteps([step], input)) },
+      toEnd.length > 0 &&
+        tolerant(
+          stepResult(repairStepSchema).from({
+            name: 'copy the sealed loglets',
+            describe: 'Copy the entries of the sealed loglets to more servers, and record the new copies.',
+            run: copyEnded,
+          }),
+        ),
     ],
     result: async ({ cluster }) => {
       const done = results.flatMap(({ optional }) => (optional as RepairCounts | undefined) ?? []);
@@ -102,6 +135,38 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
 }
 
 export const applyRepair = applier(repairSteps);
+
+/**
+ * Plans and applies the repair of some ended segments, within one step of another run. The result includes the
+ * problems of that plan.
+ */
+export async function repairChosen(
+  { cluster, journal: { runId }, onRestored }: Pick<Input, 'cluster' | 'journal' | 'onRestored'>,
+  request: Pick<RepairPlan, 'replace' | 'bandwidthMiB'>,
+  isChosen: (logId: LogId, segment: SegmentRepair) => boolean,
+): Promise<RepairResult & Pick<RepairPlan, 'problems'>> {
+  const whole = draftRepair({
+    ...request,
+    cluster: { id: cluster.clusterId, name: cluster.name },
+    observed: await observeCluster(cluster),
+  });
+  const logs = whole.logs
+    .map((log) => ({ ...log, segments: log.segments.filter((segment) => isChosen(log.logId, segment)) }))
+    .filter(({ segments }) => segments.length > 0);
+  const plan = completePlan<RepairPlan>({ ...whole, descriptors: [], logs, toEnd: [] }, repairSteps);
+  // The stores record the progress, so these steps need no journal.
+  const journal: Journal = { runId, step: (_, run) => run(), report: () => [] };
+  const result = await applyRepair({ cluster, plan, journal, ...(onRestored && { onRestored }) });
+  return { ...result, problems: whole.problems };
+}
+
+/** Does nothing if another client has already replaced the loglet. */
+async function endLoglet({ cluster, plan }: Input, logId: LogId, suspect: LogletId): Promise<void> {
+  const request = { exclude: plan.replace.filter((id) => cluster.logServers.has(id)) };
+  // This throws if the servers were rolled back, so that a new loglet would reuse committed positions.
+  await observeReconfigure(cluster, logId, request);
+  await reconfigure(logContext(cluster, logId), { ...request, suspect });
+}
 
 /**
  * A copy is closed, and therefore sealed, before any entry is added to it. New copies are made from complete

@@ -10,6 +10,7 @@ import {
   deriveState,
   type LogState,
 } from '../../../core/findings/native/clusterState.ts';
+import { findTooFewMembers } from '../../../core/findings/native/configuredCopies.ts';
 import { barred, isUsable, runChecks } from '../../../core/findings/native/findings.ts';
 import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/findings/native/redundancy.ts';
 import type { ClusterId, ServerId } from '../../../core/ids.ts';
@@ -21,7 +22,7 @@ import { damagedDescriptorSchema, logRepairSchema, repairStepSchema } from '../.
 import { copiesOf } from '../../../core/native/stripes.ts';
 import { type Draft, planHead, plannedResult } from '../../../plans/plan.ts';
 
-/** `repair`: restores all copies of the ended segments. */
+/** `repair`: restores all copies of the segments. */
 export const repairPlanSchema = z.strictObject({
   ...planHead,
   kind: z.literal('repair'),
@@ -34,6 +35,8 @@ export const repairPlanSchema = z.strictObject({
    */
   descriptors: z.array(damagedDescriptorSchema),
   logs: z.array(logRepairSchema),
+  /** The last loglets that have too few servers. They are ended first, because only then can they get more copies. */
+  toEnd: z.array(z.strictObject({ logId: logIdSchema, logletId: logletIdSchema })).exactOptional(),
   /** The copies that remain incomplete, with the reasons. */
   left: z.array(
     z.strictObject({
@@ -100,16 +103,19 @@ export function draftRepair(input: RepairInput): Draft<RepairPlan> {
     generation: server.generation,
     sources,
   }));
-  const logs =
-    unknown.length + descriptors.length > 0
-      ? []
-      : planned.flatMap(({ log, segments }) => planLog(log, segments));
+  const repairable = unknown.length + descriptors.length > 0 ? [] : planned;
+  const logs = repairable.flatMap(({ log, segments }) => planLog(log, segments));
+  const toEnd = repairable.flatMap(({ log }) =>
+    log.last && findTooFewMembers(state, log, new Set(replace))
+      ? { logId: log.logId, logletId: log.last.info.logletId }
+      : [],
+  );
+  const hasWork = logs.length + descriptors.length + toEnd.length > 0;
   return {
     schemaVersion: 1,
     kind: 'repair',
     cluster,
-    decision:
-      logs.length + descriptors.length > 0 ? 'apply' : problems.length > 0 ? 'refuse' : 'nothing to do',
+    decision: hasWork ? 'apply' : problems.length > 0 ? 'refuse' : 'nothing to do',
     problems: [...problems, ...unexamined],
     needs: [],
     given: [],
@@ -118,6 +124,7 @@ export function draftRepair(input: RepairInput): Draft<RepairPlan> {
     ...(bandwidthMiB !== undefined && { bandwidthMiB }),
     descriptors,
     logs,
+    ...(toEnd.length > 0 && { toEnd }),
     left: planned.flatMap(({ log, segments }) =>
       segments.flatMap((one) => explainShortfall(log, one, state)),
     ),

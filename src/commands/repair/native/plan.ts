@@ -13,7 +13,7 @@ export const planRepair = planner(draftRepair, repairSteps);
 
 /** Formats a repair plan for the operator to review. */
 export function repairText(plan: RepairPlan): string {
-  const segments = sumBy(plan.logs, (log) => log.segments.length);
+  const segments = sumBy(plan.logs, (log) => log.segments.length) + (plan.toEnd?.length ?? 0);
   return [
     titleOf(plan, segments === 0 ? 'no segment can be repaired' : `repair ${plural(segments, 'segment')}`),
     ...leftText(plan.left),

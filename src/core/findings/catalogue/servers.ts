@@ -333,7 +333,7 @@ export const SERVER_FINDINGS = {
     severity: 'warning',
     engines: ['native', 'restate'],
     meaning:
-      "New entries get fewer copies than configured, which on Restate means the nodes' `default-replication`.",
+      "Entries are stored with fewer copies than configured, which on Restate means the nodes' `default-replication`.",
     summary: 'The cluster keeps fewer copies than it is configured for.',
     remedy: 'Add servers if there are too few, and then raise the replication as the finding describes.',
   },

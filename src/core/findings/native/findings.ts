@@ -3,6 +3,7 @@ import { type Finding, type FindingCode, worstFirst } from '../finding.ts';
 import { isSplit } from '../metaStore.ts';
 import { accessChecks } from './checks/access.ts';
 import { backupChecks } from './checks/backups.ts';
+import { configuredCopyChecks } from './checks/configuredCopies.ts';
 import { lastLogletChecks } from './checks/lastLoglet.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
 import { missingLogChecks } from './checks/missingLogs.ts';
@@ -25,6 +26,7 @@ const CHECKS = [
   ...rollbackChecks,
   ...serverChecks,
   ...lastLogletChecks,
+  ...configuredCopyChecks,
   ...pathChecks,
   ...shortCopyChecks,
   ...segmentChecks,

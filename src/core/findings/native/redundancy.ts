@@ -23,6 +23,7 @@ import {
 } from '../../native/reconstruct/segments.ts';
 import { ownPart, ownSpans } from '../../native/stripes.ts';
 import { type ClusterState, findLoglet, findVerdict, type LogState } from './clusterState.ts';
+import { countConfiguredCopies } from './configuredCopies.ts';
 import { byServer, candidates, copiesHeld, located, locationOf, place } from './copyPlacement.ts';
 
 /**
@@ -170,7 +171,8 @@ function planStripe(
   const holding = [...live, ...liveCopies(loglet).filter((copy) => copy.state.stripe?.index !== stripe)];
   const free = canCopy ? candidates(state, log, { info: loglet, stripe, live: holding, replace }) : [];
   const unused = free.filter(({ serverId }) => !taken.has(serverId));
-  const limit = Math.min(wanted, there.length + countShare(info, unused.length));
+  const configured = isEmpty ? 0 : countConfiguredCopies(state, loglet, replace);
+  const limit = Math.min(Math.max(wanted, configured), there.length + countShare(info, unused.length));
   const placed = place(unused, { there, wanted: limit, held }).map((member) =>
     stripe === undefined ? member : { ...member, stripe },
   );

@@ -1,7 +1,10 @@
-import { DrError } from '../../../core/errors.ts';
+import { DrError, ignoreDrError } from '../../../core/errors.ts';
 import type { LogId, LogletId, ServerId } from '../../../core/ids.ts';
+import type { Chain } from '../../../core/native/chain.ts';
 import type { Descriptor } from '../../../core/native/descriptor.ts';
 import { FIRST_GENERATION } from '../../../core/native/generation.ts';
+import type { LogletState } from '../../../core/native/logletState.ts';
+import { isSameRestore } from '../../../core/native/restorePoint.ts';
 import { askAll, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import type { Cluster } from '../cluster.ts';
@@ -12,14 +15,15 @@ import type { Cluster } from '../cluster.ts';
  */
 export async function dropLeftovers(
   cluster: Cluster,
-  isLeftover: (descriptor: Descriptor) => boolean,
+  isLeftover: (descriptor: Descriptor, copy: LogletState) => boolean,
   logId?: LogId,
 ): Promise<void> {
   const inventories = await askAll(cluster.logServers, cluster.logServers.keys(), async (server) => {
     const value: { serverId: ServerId; logletId: LogletId }[] = [];
     for await (const item of server.inventory(logId && { logId })) {
-      const descriptor = item.item === 'loglet' ? item.state.descriptor : undefined;
-      if (descriptor?.restored && isLeftover(descriptor))
+      if (item.item !== 'loglet') continue;
+      const { descriptor } = item.state;
+      if (descriptor.restored && isLeftover(descriptor, item.state))
         value.push({ serverId: server.serverId, logletId: descriptor.logletId });
     }
     return { ok: true, value };
@@ -35,4 +39,21 @@ export async function dropLeftovers(
       hint: 'Start that server, and run the command again.',
     });
   }
+}
+
+/**
+ * Deletes the first loglets that a restore gave up when it lost a server. This must wait until the register names
+ * another attempt, because the restore would create a deleted loglet again, with another descriptor. A copy that
+ * cannot be deleted now is an orphan, which a later trim collects.
+ */
+export async function dropDiscardedAttempts(
+  cluster: Cluster,
+  registers: ReadonlyMap<LogId, Chain | undefined>,
+): Promise<void> {
+  const isDiscarded = ({ logId, logletId }: Descriptor, { close }: LogletState): boolean => {
+    const installed = registers.get(logId)?.segments[0]?.logletId ?? logletId;
+    // A closed copy was once in a chain, so it is the evidence of a fork.
+    return installed !== logletId && isSameRestore(installed, logletId) && close === undefined;
+  };
+  await ignoreDrError(() => dropLeftovers(cluster, isDiscarded), 'E_UNREACHABLE');
 }

@@ -28,7 +28,6 @@ import { listNeeds, narrowNeed } from '../../../repository/native/resolve/needs.
 import { toReadError } from '../../../repository/native/resolve/resolution.ts';
 import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
-import { retry } from '../../../system/retry.ts';
 import { SendWindow } from '../../../system/sendWindow.ts';
 import { type CopyTargets, writeCopies } from '../client/writeCopies.ts';
 import { type Cluster, logContext, newLogIn, requireArchive } from '../cluster.ts';
@@ -37,6 +36,8 @@ import { attachHistory } from './attachHistory.ts';
 import { CopyProgress, type SizedLog } from './copyProgress.ts';
 import type { RestoredCut } from './inherit.ts';
 import { inheritEntries } from './inherit.ts';
+import { retryCopy } from './retryCopy.ts';
+import { ReturningServers } from './returningServers.ts';
 
 interface Refill {
   readonly cluster: Cluster;
@@ -52,21 +53,14 @@ interface Refill {
   readonly repositoryId: string | undefined;
   readonly window: SendWindow;
   readonly room: Room;
+  readonly servers: ReturningServers;
+  /** Called before each attempt to copy, with the position that every copy has reached. */
+  readonly onResume: (position: Position) => void;
   /** Called if the log's history gets fewer copies than configured, because some servers cannot be used. */
   readonly onNarrow: (complaints: string) => void;
   readonly progress: (entries: readonly Entry[]) => void;
   readonly onUnreadable: RefillRequest['onUnreadable'];
   readonly assertWanted: RefillRequest['assertWanted'];
-}
-
-/**
- * A server that is busy with the other logs may appear unreachable. A retry skips the entries already
- * written.
- */
-const RETRYING = { attempts: 5, everyMs: (sleeps: number) => 1_000 * (sleeps + 1) };
-
-function mayPass(error: unknown): boolean {
-  return error instanceof DrError ? error.code === 'E_UNREACHABLE' : isPortError(error) && error.isTransient;
 }
 
 /**
@@ -77,6 +71,8 @@ export type RefillGoal = 'copy' | 'open' | 'attach';
 
 export interface RefillRequest extends RestoredCut {
   readonly goal?: RefillGoal;
+  /** Lets several calls of one run share their wait for a server. */
+  readonly servers?: ReturningServers;
   /** The sizes of the logs, for an estimate of the remaining time. */
   readonly sizes?: readonly SizedLog[];
   /** Called before an object's damage is thrown. It may throw a better error. */
@@ -97,10 +93,11 @@ export type RefillLog = (logId: LogId) => Promise<unknown>;
  * step.
  */
 export async function refillLogs<Item>(
-  { cluster, point, resolver, goal = 'open', as, assertWanted, onUnreadable, sizes }: RefillRequest,
+  { servers = new ReturningServers(), ...whole }: RefillRequest,
   items: readonly Item[],
   run: (item: Item, refill: RefillLog) => Promise<unknown>,
 ): Promise<void> {
+  const { cluster, point, resolver, goal = 'open', as, assertWanted, onUnreadable, sizes } = whole;
   const stage = cluster.reporter.stage(
     `${goal === 'copy' ? 'copying' : 'restoring'} ${plural(items.length, 'log')}`,
   );
@@ -132,11 +129,12 @@ export async function refillLogs<Item>(
       repositoryId,
       window,
       room,
+      servers,
       onNarrow: (complaints: string) => void narrow.set(as ?? source, complaints),
       progress,
       assertWanted,
     };
-    return await retry(cluster.clock, RETRYING, () => refillLog(request, goal), mayPass);
+    return await retryCopy(cluster.clock, log.from, (onResume) => refillLog({ ...request, onResume }, goal));
   };
   await eachLog(items, async (item) => {
     await run(item, refill);
@@ -146,7 +144,7 @@ export async function refillLogs<Item>(
   if (complaints !== undefined)
     cluster.reporter.warn(
       `The history of ${logsText([...narrow.keys()])} is stored on fewer servers than \`nodesetSize\` asks for${inBrackets(complaints)}. ` +
-        'It keeps that number of copies, so keep its backup too.',
+        'Run `vlog-dr repair --apply` when more servers are available.',
     );
   stage.done(bytes === 0 ? plural(done, 'log') : `${plural(done, 'log')}, ${bytes} bytes`);
 }
@@ -217,7 +215,8 @@ async function begin(
 }> {
   const { cluster, pointId, owner, log } = refill;
   const { clusterId, logServers } = cluster;
-  const live = await probeServers(ctx, clusterId);
+  // Attaching a history copies nothing, and must not keep appends waiting. The repair that follows adds the copies.
+  const live = await (mayBeInherited ? probeServers(ctx, clusterId) : refill.servers.probe(cluster));
   const { retired = [] } = owner === log.logId ? {} : await newLogIn(cluster);
   const stores = new Set(live.candidates.map(({ storeId }) => storeId));
   for (let tries = 0; tries < MOST_TRIES; tries += 1) {
@@ -283,7 +282,9 @@ async function fill(
     },
     onWritten: progress,
   };
-  const reads = await listReads(refill, [...tails.values()].reduce(smallest, log.end));
+  const reached = [...tails.values()].reduce(smallest, log.end);
+  refill.onResume(reached);
+  const reads = await listReads(refill, reached);
   const bytes = sumBy(reads, ({ piece }) => piece.object.sizeBytes);
   const replies = await room.take(bytes, () => writeCopies(targets, readObjects(refill, reads)));
   if (agreed(replies).size < replies.length) throw await notEverywhere(refill, describeReplies(replies));

@@ -160,6 +160,8 @@ export interface LiveServers {
    * provisioned now.
    */
   readonly stores: readonly Pick<ServerStatus, 'serverId' | 'storeId'>[];
+  /** The servers that did not respond. */
+  readonly unreachable: readonly ServerId[];
   /** Describes the servers that did not respond. Empty if all responded. */
   readonly complaints: string;
 }
@@ -184,6 +186,7 @@ export async function probeServers(
       status.generation === undefined && !status.retired ? [status.serverId] : [],
     ),
     stores: own.map(({ serverId, storeId }) => ({ serverId, storeId })),
+    unreachable: replies.filter(({ kind }) => kind === 'nothing').map(({ serverId }) => serverId),
     complaints: describeReplies(replies),
   };
 }

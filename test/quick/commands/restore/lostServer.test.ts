@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest';
+import { assess } from '../../../../src/commands/assess/native.ts';
+import { toArray } from '../../../../src/system/concurrency.ts';
+import { withMethods } from '../../../../src/system/ports.ts';
 import { texts } from '../../../support/cluster.ts';
 import { applied, planned } from '../../../support/recovery.ts';
-import { wipe } from '../../../support/repairs.ts';
+import { repair, wipe } from '../../../support/repairs.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
 describe.each([
@@ -55,11 +58,82 @@ describe.each([
   });
 });
 
-test('a restore says so if a missing server leaves the history with fewer copies', async () => {
-  const site = await RestoredSite.withHistory();
+/** Restores a lost site, while a server goes down for `awayMs` at each of these calls to it. */
+async function restoreWithOutage(
+  { method = 'repair', calls = [2], awayMs = 3_000, ...options },
+  site?: RestoredSite,
+) {
+  site ??= await RestoredSite.withHistory();
   site.lose();
-  await site.killRestore('latest', 'repair', { after: 3 });
-  for (const id of [...site.world.servers.keys()].slice(2)) site.world.server(id).kill();
-  await site.restore();
+  const { clock } = site.world;
+  const server = site.world.server('s2');
+  let seen = 0;
+  const fail = (...args) => {
+    seen += 1;
+    if (calls.includes(seen)) {
+      server.kill();
+      if (awayMs < Infinity) void clock.sleep(awayMs).then(() => server.restart());
+    }
+    return server[method](...args);
+  };
+  const wrap = (port) => (port === server ? withMethods(port, { [method]: fail }) : port);
+  const plan = await site.plan('latest', options);
+  const startedAt = clock.now();
+  const { exit = 0 } = await site.apply(plan, wrap);
+  return { site, exit, tookMs: clock.now() - startedAt };
+}
+
+/** The tails of the restored loglets on each of these servers. */
+function readRestoredTails({ world }: RestoredSite, ids = ['s1', 's2', 's3']) {
+  return Promise.all(
+    ids.map(async (id) =>
+      (await toArray(world.server(id).inventory()))
+        .filter(({ state }) => state?.descriptor.restored)
+        .map(({ state }) => state.localTail),
+    ),
+  );
+}
+
+test.each([
+  { method: 'provision', calls: [1] },
+  { method: 'seal', calls: [1] },
+  { method: 'seal', calls: [2] },
+  { method: 'repair', awayMs: 45_000 },
+  { method: 'repair', awayMs: 45_000, appendFirst: true },
+])('a restore waits for a server that restarts (%o)', async (outage) => {
+  const { site, exit } = await restoreWithOutage(outage);
+  expect(exit).toBe(0);
+  expect(await readRestoredTails(site)).toEqual([[7n], [7n], [7n]]);
+  expect((await texts(site.log())).join('')).toBe('abcdefg');
+});
+
+test('a restore outlasts any number of restarts while its copy advances', async () => {
+  const site = await RestoredSite.start();
+  await site.archive(...'abcdefghijklmnopqrstuvwxyz'.repeat(2));
+  await restoreWithOutage({ calls: [4, 10, 16, 22, 28, 34, 40] }, site);
+  expect(site.world.warnings.filter((text) => text.includes('s2 is unreachable'))).toHaveLength(7);
+  expect(await readRestoredTails(site)).toEqual([[52n], [52n], [52n]]);
+});
+
+test('a restore waits only once for a lost server, and deletes the copies that it gives up', async () => {
+  const { site, tookMs } = await restoreWithOutage({ awayMs: Infinity });
+  expect(tookMs).toBeLessThan(70_000);
   expect(site.world.warnings.join()).toContain('The history of log 1 is stored on fewer servers');
+  expect(await readRestoredTails(site, ['s1', 's3'])).toEqual([[7n], [7n]]);
+});
+
+test('a repair gives the history and the open segment their copies after the server has returned', async () => {
+  const { site } = await restoreWithOutage({ awayMs: Infinity });
+  await site.archive('X');
+  site.world.server('s2').restart();
+  expect(await site.codes()).toEqual(['SEGMENT_UNDER_REPLICATED']);
+  expect(await site.advice()).toBe('vlog-dr repair');
+
+  const { cluster } = site.open();
+  expect(await repair(cluster)).toMatchObject({ added: 8, failed: [], left: [], again: false });
+  const { findings, logs } = await assess(cluster);
+  expect(findings.filter(({ code }) => code.includes('REPLICAT'))).toEqual([]);
+  expect(logs[0].segments.at(-1).nodeset).toHaveLength(3);
+  for (const id of ['s1', 's3']) site.world.server(id).kill();
+  expect((await texts(site.log(), { to: 8n })).join('')).toBe('abcdefgX');
 });

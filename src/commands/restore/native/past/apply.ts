@@ -6,6 +6,7 @@ import { dropLeftovers } from '../../../../engines/native/restore/leftovers.ts';
 import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import { proveMayRestore } from '../../../../engines/native/restore/placeRestored.ts';
 import { refillLogs } from '../../../../engines/native/restore/refillLog.ts';
+import { ReturningServers } from '../../../../engines/native/restore/returningServers.ts';
 import { probeServers } from '../../../../log/client/reconfigure/provision.ts';
 import { recordLog } from '../../../../log/client/recordLog.ts';
 import type { Draft } from '../../../../plans/plan.ts';
@@ -22,11 +23,12 @@ interface PastApply extends Applying<RestoreAsPlan>, OpenCut {
 }
 
 export function restoreAsSteps({ source, logId }: Draft<RestoreAsPlan>): Procedure<PastApply, void> {
+  const servers = new ReturningServers();
   const refill = ({ cluster, resolver, point }: PastApply, goal: 'copy' | 'open'): Promise<void> => {
     const logs = point.logs
       .filter((log) => log.logId === source.logId)
       .map((log) => withoutPositions(log, source.unreadable ?? []));
-    const request = { cluster, resolver, point: { ...point, logs }, goal, as: logId };
+    const request = { cluster, resolver, point: { ...point, logs }, goal, as: logId, servers };
     return refillLogs(request, [source.logId], (id, run) => run(id));
   };
   const steps: Steps<PastApply> = [

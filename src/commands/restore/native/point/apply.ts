@@ -13,7 +13,7 @@ import { readAllRegisters } from '../../../../engines/native/observe/observePoin
 import { findExactCut } from '../../../../engines/native/restore/cuts.ts';
 import { admitStores, observeEmptyServers } from '../../../../engines/native/restore/emptyServers.ts';
 import { inheritAll } from '../../../../engines/native/restore/inherit.ts';
-import { dropLeftovers } from '../../../../engines/native/restore/leftovers.ts';
+import { dropDiscardedAttempts, dropLeftovers } from '../../../../engines/native/restore/leftovers.ts';
 import { observeRestore } from '../../../../engines/native/restore/observeRestore.ts';
 import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import { openCut } from '../../../../engines/native/restore/openCut.ts';
@@ -29,6 +29,7 @@ import {
 } from '../../../../engines/native/restore/recordRestore.ts';
 import type { RefillGoal, RefillRequest } from '../../../../engines/native/restore/refillLog.ts';
 import { type RefillLog, refillLogs } from '../../../../engines/native/restore/refillLog.ts';
+import { ReturningServers } from '../../../../engines/native/restore/returningServers.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import type { Draft } from '../../../../plans/plan.ts';
 import { applier, checkStep, type Procedure, runSteps } from '../../../../plans/steps.ts';
@@ -184,9 +185,16 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
     }),
   );
   const lost = new Map(logs.map(({ logId, unreadable }) => [logId, unreadable]));
+  const servers = new ReturningServers(plan.servers);
   const toRefill = (input: PointApply, goal: RefillGoal): RefillRequest => {
     const readable = input.point.logs.map((log) => withoutPositions(log, lost.get(log.logId) ?? []));
-    return { ...input, cluster: toRestoring(input).cluster, point: { ...input.point, logs: readable }, goal };
+    return {
+      ...input,
+      cluster: toRestoring(input).cluster,
+      point: { ...input.point, logs: readable },
+      goal,
+      servers,
+    };
   };
   let isAttached: boolean | undefined;
   const attaches = async (input: PointApply): Promise<boolean> => {
@@ -221,8 +229,11 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
       if (plan.isResumed || plan.abandons) await dropAbandoned(input);
       await enterStage(toRestoring(input), 'opening');
       const closed = logs.filter(({ state }) => state !== 'there');
-      const openAll = (goal: RefillGoal): Promise<void> =>
-        refillLogs(toRefill(input, goal), closed, ({ logId }, refill) => refill(logId));
+      const openAll = async (goal: RefillGoal): Promise<void> => {
+        const request = toRefill(input, goal);
+        await refillLogs(request, closed, ({ logId }, refill) => refill(logId));
+        await dropDiscardedAttempts(request.cluster, await readAllRegisters(request.cluster));
+      };
       if (appendFirst) return await openAll((await attaches(input)) ? 'attach' : 'open');
       // The backups of a copy must not depend on production, which prunes without regard to them.
       const isReplacement = input.plan.replaces.length !== 0;
@@ -252,7 +263,7 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
           'If this command is stopped, `vlog-dr repair --apply` copies the rest of the history.',
         ).join(' '),
       );
-      return await copyHistory(cluster, input.plan, input.journal);
+      return await copyHistory(cluster, input.plan, input.journal, servers);
     },
   });
   return {

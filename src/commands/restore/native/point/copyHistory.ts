@@ -5,12 +5,13 @@ import type { Chain } from '../../../../core/native/chain.ts';
 import { isUncopied } from '../../../../core/native/restorePoint.ts';
 import { ranges } from '../../../../core/text.ts';
 import type { Cluster } from '../../../../engines/native/cluster.ts';
-import { judge, observeCluster } from '../../../../engines/native/observe/clusterState.ts';
+import { judge } from '../../../../engines/native/observe/clusterState.ts';
 import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';
 import { CopyProgress } from '../../../../engines/native/restore/copyProgress.ts';
+import type { ReturningServers } from '../../../../engines/native/restore/returningServers.ts';
 import type { Journal } from '../../../../runs/journal.ts';
 import { silentReporter, withMethods } from '../../../../system/ports.ts';
-import { applyRepair, planRepair } from '../../../repair/index.ts';
+import { repairChosen } from '../../../repair/index.ts';
 import type { RestorePointPlan } from './schema.ts';
 
 /** The copy is given up after this many rounds in a row that have copied nothing. */
@@ -24,7 +25,8 @@ const PAUSE_MS = 2_000;
 export async function copyHistory(
   cluster: Cluster,
   { logs, point }: RestorePointPlan,
-  { runId }: Journal,
+  journal: Journal,
+  servers: ReturningServers,
 ): Promise<string[]> {
   const byId = new Map(logs.map((log) => [log.logId, log]));
   const stage = cluster.reporter.stage('copying the history');
@@ -35,22 +37,16 @@ export async function copyHistory(
     stage.update(progress.advance(logId, span));
   };
   const quiet = { ...cluster, reporter: withMethods(cluster.reporter, { stage: silentReporter.stage }) };
-  // The stores record the progress, so the steps of these repairs need no journal.
-  const journal: Journal = { runId, step: (_, run) => run(), report: () => [] };
   const isHistory = (logId: LogId, index: number): boolean => index === 0 && byId.has(logId);
 
   for (;;) {
     idleRounds += 1;
-    const whole = planRepair({
-      cluster: { id: cluster.clusterId, name: cluster.name },
-      observed: await observeCluster(cluster),
-    });
-    const work = whole.logs.map((log) => ({
-      ...log,
-      segments: log.segments.filter(({ index }) => isHistory(log.logId, index)),
-    }));
-    const plan = { ...whole, descriptors: [], logs: work.filter(({ segments }) => segments.length > 0) };
-    const { failed, left } = await applyRepair({ cluster: quiet, plan, journal, onRestored });
+    await servers.probe(cluster);
+    const repaired = await repairChosen(
+      { cluster: quiet, journal, onRestored },
+      { replace: [] },
+      (logId, { index }) => isHistory(logId, index),
+    );
     const registers = await readAllRegisters(cluster);
     const uncopied = logs.filter(({ logId }) => {
       const chain = registers.get(logId);
@@ -58,9 +54,9 @@ export async function copyHistory(
     });
     const problems = [
       ...uncopied.map(({ logId }) => `The history of log ${logId} is not completely on the servers.`),
-      ...(uncopied.length > 0 ? whole.problems : []),
-      ...failed.map(({ step, message }) => `${step}: ${message}`),
-      ...left
+      ...(uncopied.length > 0 ? repaired.problems : []),
+      ...repaired.failed.map(({ step, message }) => `${step}: ${message}`),
+      ...repaired.left
         .filter(({ logId, index }) => isHistory(logId, index))
         .map(
           ({ server, logId, because }) =>

@@ -6,8 +6,7 @@ import { lastSegment } from '../../../native/chain.ts';
 import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../../native/ensemble.ts';
 import { isEnsemble, isHosted } from '../../../native/logletKinds.ts';
 import { setsThatWouldDecide } from '../../../native/reconstruct/candidates.ts';
-import { replicaGroups } from '../../../native/stripes.ts';
-import { listed, plural } from '../../../text.ts';
+import { listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
@@ -151,47 +150,6 @@ const logletOneLoss = eachLog(({ logId, last }, { ensembleMembers }) => {
   };
 });
 
-/**
- * Reports a last loglet with too few servers. The finding is a warning if the nodeset is below the log's own
- * minimum size. A nodeset that is only smaller than configured is the normal result of a failover, so that
- * finding is informational and appears once enough servers are back.
- */
-const replicationTooLow: Check<ClusterState> = ({ logs, servers, nodesetSize = 0 }) => {
-  const usable = [...servers.values()].filter(
-    ({ state, server: { answer, kind } }) =>
-      state === 'ok' &&
-      !isEnsemble({ kind }) &&
-      answer.kind === 'answered' &&
-      answer.status.room === undefined,
-  ).length;
-  return logs.flatMap(({ logId, register }): Finding | [] => {
-    if (register === undefined || isHosted(lastSegment(register))) return [];
-    const { logletId, nodeset: all } = lastSegment(register);
-    const groups = replicaGroups(all);
-    const nodeset = groups.reduce((least, group) => (group.length < least.length ? group : least));
-    const minimum = Math.min(
-      ...logServerRules(register.nextRules).map(({ minNodesetSize }) => minNodesetSize),
-    );
-    const isBelowMinimum = register.nextRules.length > 0 && nodeset.length < minimum;
-    if (!isBelowMinimum && nodeset.length >= Math.min(nodesetSize, Math.floor(usable / groups.length)))
-      return [];
-    const wanted = isBelowMinimum
-      ? `its minimum is ${plural(minimum, 'server')}`
-      : `the configuration asks for ${plural(nodesetSize, 'server')}`;
-    return {
-      code: 'REPLICATION_TOO_LOW',
-      severity: isBelowMinimum ? 'warning' : 'info',
-      logId,
-      logletId,
-      next: nextCommand('reconfigure', logId),
-      message:
-        `Log ${logId} stores ${groups.length > 1 ? 'one stripe' : 'new entries'} ` +
-        `only on ${listed(nodeset.map(({ serverId }) => serverId))}, but ${wanted}. ` +
-        'A reconfiguration moves it to more servers.',
-    };
-  });
-};
-
 /** Entries may have been acknowledged on the unreachable servers alone, so the end of the log is unknown. */
 const logletUnsealable = eachLog(({ logId, last, register }, { servers }) => {
   if (last === undefined || last.runningMargin.sealable) return [];
@@ -257,6 +215,5 @@ export const lastLogletChecks: readonly Check<ClusterState>[] = [
   notTaking,
   successorImpossible,
   logletOneLoss,
-  replicationTooLow,
   logletUnsealable,
 ];
