@@ -28,6 +28,14 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     "return { state, findings: [...findings, { code, severity: 'warning', message, next }] };",
     'return judged;',
   ),
+  mutation('a restore does not wait for a server', 'const RETURN_MS = 60_000;', 'const RETURN_MS = 0;'),
+  mutation(
+    'a restore keeps the copies that it has given up',
+    'await dropDiscardedAttempts(request.cluster, await readAllRegisters(request.cluster));',
+    '',
+  ),
+  mutation('a repair ignores the configured number of copies', 'Math.max(wanted, configured)', 'wanted'),
+  mutation('a repair leaves a last loglet on too few servers', '...(toEnd.length > 0 && { toEnd }),', ''),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),
   mutation(
     'a source with a later moment turns its replacement into a copy',

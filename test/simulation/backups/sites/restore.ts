@@ -12,6 +12,7 @@ import { acknowledgedBefore, includes, readAll } from '../record.ts';
 import { Site } from '../site.ts';
 import type { Estate, Mark } from './deployment.ts';
 import { Deployment, haveClaims } from './deployment.ts';
+import { restartServer } from './restarts.ts';
 
 export interface Request {
   /** Undefined stands for `latest`. */
@@ -127,6 +128,21 @@ export async function restoreWithLostState(estate: Estate): Promise<Deployment> 
   world.note('MetaStore lost during a restore');
   const restored = new Deployment(site);
   if (world.violations.length === 0) await check(estate, restored, {}, point.at);
+  return restored;
+}
+
+/** A server goes down during the restore, which must succeed at its first attempt. */
+export async function restoreWithRestart(estate: Estate): Promise<Deployment> {
+  const { world, production } = estate;
+  const site = emptySite(estate, production.site);
+  const process = world.process('restore');
+  const checkCopies = restartServer(site, process);
+  const plan = await world.attempt(runRestore(estate, site, 'latest', {}, process));
+  world.require('a restore succeeds', plan !== undefined, 'it failed after a server went down');
+  const restored = new Deployment(site);
+  if (plan === undefined) return restored;
+  await checkCopies();
+  await check(estate, restored, {}, plan.point.at);
   return restored;
 }
 

@@ -16,7 +16,7 @@ import type { BackupWorld } from '../world.ts';
 import type { Estate, Mark } from './deployment.ts';
 import { Deployment, haveClaims } from './deployment.ts';
 import type { Destination, Request } from './restore.ts';
-import { restore, restoreWithLostState } from './restore.ts';
+import { restore, restoreWithLostState, restoreWithRestart } from './restore.ts';
 
 type Event = (estate: Estate) => Promise<void>;
 
@@ -311,6 +311,12 @@ const loseMetaStoreDuringRestore: Event = async (estate) => {
   await takeOver(estate, await restoreWithLostState(estate));
 };
 
+const restartServerDuringRestore: Event = async (estate) => {
+  estate.production.destroy();
+  await estate.world.sleep(100);
+  await takeOver(estate, await restoreWithRestart(estate));
+};
+
 /** A restored cluster uploads a lost inherited object again, and is itself lost before its first moment. */
 const loseInherited: Event = async (estate) => {
   const { world, bucket, production: first } = estate;
@@ -339,6 +345,7 @@ const SEQUENCES: Readonly<Record<number, readonly Event[]>> = {
   12: [loseMetaStoreDuringRestore],
   13: [loseProduction, rehearseWithoutSayingSo],
   14: [rehearseWhileDown],
+  16: [restartServerDuringRestore],
   19: [moveTwice],
 };
 
