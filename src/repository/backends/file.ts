@@ -4,7 +4,7 @@ import { readdir, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { DrError, messageOf, PortError, RepositoryFull } from '../../core/errors.ts';
+import { DrError, isPortError, messageOf, PortError, RepositoryFull } from '../../core/errors.ts';
 import { INPUT_LIMITS } from '../../core/limits.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
@@ -16,6 +16,8 @@ import {
   replaceFile,
 } from '../../system/durableFile.ts';
 import { readBytes } from '../../system/input.ts';
+import { systemClock, systemRandom } from '../../system/machine.ts';
+import { steadyClock } from '../../system/ports.ts';
 import { isBeyond, isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import {
   assertRepositoryKey,
@@ -26,6 +28,7 @@ import {
   type RepositoryGuarantees,
 } from '../repository.ts';
 import { explainMissingMount, recordMount } from './mounts.ts';
+import { type Access, type FailedAttempt, type Pauses, Retries } from './retries.ts';
 
 /**
  * The directory in which files are written before they get their names. It is on the same file system, and is
@@ -33,6 +36,8 @@ import { explainMissingMount, recordMount } from './mounts.ts';
  */
 const TEMPORARY = '.tmp';
 const PARALLEL_STATS = 16;
+/** The ordinary attempts follow at once, so that a failed disk is reported without delay. */
+const PAUSES: Pauses = { everyMs: 0, busyForMs: 0, busyEveryMs: 0 };
 
 /**
  * Stores objects durably as files under a directory. A file is *linked* to its name, which fails if the name
@@ -43,6 +48,11 @@ class FileRepository implements Repository {
   readonly #dir: string;
   readonly #whyAbsent: string;
   readonly #mayBeEmpty: boolean;
+  readonly #retries = new Retries({
+    clock: steadyClock(systemClock),
+    random: systemRandom(),
+    pauses: PAUSES,
+  });
 
   /** Use `openFileRepository`. */
   constructor(dir: string, { whyAbsent = `${dir} does not exist`, mayBeEmpty = false } = {}) {
@@ -64,8 +74,8 @@ class FileRepository implements Repository {
   }
 
   async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
-    const content = mapAhead(parts, 2, (part) => part.read());
-    await this.#write(key, (path) => replaceFile(path, content));
+    const readParts = () => mapAhead(parts, 2, (part) => part.read());
+    await this.#write(key, (path) => replaceFile(path, readParts()));
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
@@ -76,7 +86,11 @@ class FileRepository implements Repository {
     return this.#read(key, (path) => buffer(createReadStream(path, { start: from, end: from + length - 1 })));
   }
 
-  async #read(key: string, read: (path: string) => Promise<Uint8Array>): Promise<Uint8Array | undefined> {
+  #read(key: string, read: (path: string) => Promise<Uint8Array>): Promise<Uint8Array | undefined> {
+    return this.#retries.send('read', () => this.#readOnce(key, read), explainFailure);
+  }
+
+  async #readOnce(key: string, read: (path: string) => Promise<Uint8Array>): Promise<Uint8Array | undefined> {
     try {
       return await read(this.#pathOf(key));
     } catch (error) {
@@ -93,14 +107,14 @@ class FileRepository implements Repository {
     const { onSize } = options;
     if (onSize === undefined) return yield* keys;
     yield* mapAhead(keys, PARALLEL_STATS, async (key) => {
-      const found = await stat(this.#pathOf(key)).catch(unlessMissing(`stat ${key}`));
+      const found = await this.#callIfPresent('read', `stat ${key}`, () => stat(this.#pathOf(key)));
       if (found !== undefined) onSize(key, [found.size]);
       return key;
     });
   }
 
   async delete(key: string): Promise<void> {
-    await unlink(this.#pathOf(key)).catch(unlessMissing(`delete ${key}`));
+    await this.#callIfPresent('write', `delete ${key}`, () => unlink(this.#pathOf(key)));
   }
 
   probe(): Promise<RepositoryGuarantees> {
@@ -108,13 +122,23 @@ class FileRepository implements Repository {
   }
 
   async storedAt(key: string): Promise<number | undefined> {
-    const found = await stat(this.#pathOf(key)).catch(unlessMissing(`stat ${key}`));
+    const found = await this.#callIfPresent('read', `stat ${key}`, () => stat(this.#pathOf(key)));
     return found && Math.floor(found.mtimeMs);
   }
 
-  async close(): Promise<void> {}
+  async close(): Promise<void> {
+    this.#retries.close();
+  }
 
-  async #write<T>(key: string, write: (path: string, linked: () => void) => Promise<T>): Promise<T> {
+  #callIfPresent<T>(access: Access, subject: string, call: () => Promise<T>): Promise<T | undefined> {
+    return this.#retries.send(access, () => call().catch(unlessMissing(subject)), explainFailure);
+  }
+
+  #write<T>(key: string, write: (path: string, linked: () => void) => Promise<T>): Promise<T> {
+    return this.#retries.send('write', () => this.#writeOnce(key, write), explainFailure);
+  }
+
+  async #writeOnce<T>(key: string, write: (path: string, linked: () => void) => Promise<T>): Promise<T> {
     const path = this.#pathOf(key);
     let isVisible = false;
     const linked = () => {
@@ -158,8 +182,8 @@ class FileRepository implements Repository {
 
   /** Directories end with `/`, so that they sort as their keys do: `a.b` before `a/b`. */
   async #names(parent: string): Promise<string[]> {
-    const listing = readdir(join(this.#dir, parent), { withFileTypes: true });
-    const entries = (await listing.catch(unlessMissing(`list ${parent}`))) ?? [];
+    const list = () => readdir(join(this.#dir, parent), { withFileTypes: true });
+    const entries = (await this.#callIfPresent('read', `list ${parent}`, list)) ?? [];
     const shown = entries.filter(({ name }) => isRepositoryKey(name));
     return shown.map((entry) => (entry.isDirectory() ? `${entry.name}/` : entry.name)).sort();
   }
@@ -219,6 +243,16 @@ export async function rememberRepository(url: string, stateDir: string): Promise
   if (!/^file:/i.test(url)) return;
   const dir = directoryOf(url);
   if (await holdsSomething(dir)) await recordMount(stateDir, dir);
+}
+
+/**
+ * A network file system reports the failure of one request with these codes. A write whose outcome is unknown is not
+ * repeated, because a second `fsync` can succeed although the first has lost the data.
+ */
+function explainFailure(failure: unknown): FailedAttempt {
+  const cause = isPortError(failure, 'unavailable') ? failure.cause : undefined;
+  const isTimeout = isFileError(cause, 'ETIMEDOUT');
+  return { failure, isTimeout, mayPass: isTimeout || isFileError(cause, 'EIO', 'ESTALE', 'EAGAIN') };
 }
 
 function unlessMissing(subject: string): (error: unknown) => undefined {

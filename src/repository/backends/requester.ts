@@ -1,20 +1,18 @@
-import { setMaxListeners } from 'node:events';
 import { isPortError, messageOf, NoCredentials, PortError } from '../../core/errors.ts';
 import { Semaphore } from '../../system/concurrency.ts';
-import { systemClock } from '../../system/machine.ts';
+import { systemClock, systemRandom } from '../../system/machine.ts';
 import { type Clock, steadyClock } from '../../system/ports.ts';
-import { rest, retry } from '../../system/retry.ts';
+import { retry } from '../../system/retry.ts';
 import { type StoreFailure, toPortError } from './bucketFailures.ts';
 import { type Attempt, TimedOut, withTimeout } from './progress.ts';
 import {
   type Access,
+  type FailedAttempt,
   ORDINARY_ATTEMPTS,
   type Pauses,
-  type RetriedRequest,
   Retries,
   USUAL_PAUSES,
 } from './retries.ts';
-import { currentWaitLimit } from './waitLimit.ts';
 
 export interface RequestOptions {
   /** Receives a notice while the store is throttling. */
@@ -60,9 +58,6 @@ export class Requester {
   readonly #clock: Clock;
   readonly #retries: Retries;
   readonly #turns = new Semaphore(REQUESTS_AT_A_TIME);
-  readonly #closing = new AbortController();
-  /** Aborted when the repository is closed or the process is interrupted. */
-  readonly #ending: AbortSignal;
   #hasAnswered = false;
   #silentUntil = 0;
   /** Counts the reloads that found new credentials. */
@@ -70,13 +65,11 @@ export class Requester {
   #reload: { readonly at: number; readonly done: Promise<void> } | undefined;
 
   constructor(service: Service, options: RequestOptions, clock: Clock = steadyClock(systemClock)) {
-    const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn = () => {}, interrupt } = options;
+    const { requestTimeoutMs = 30_000, firstAnswerMs = 5_000, warn, interrupt } = options;
     this.interrupt = interrupt;
     this.#clock = clock;
-    this.#retries = new Retries(clock, service.retries ?? USUAL_PAUSES, warn);
-    this.#ending = interrupt ? AbortSignal.any([this.#closing.signal, interrupt]) : this.#closing.signal;
-    // Every paused request listens to one of these signals.
-    setMaxListeners(0, this.#ending, this.#closing.signal);
+    const pauses = service.retries ?? USUAL_PAUSES;
+    this.#retries = new Retries({ clock, random: systemRandom(), pauses, warn, interrupt });
     this.#service = service;
     this.#requestTimeoutMs = requestTimeoutMs;
     this.#firstAnswerMs = Math.min(firstAnswerMs, requestTimeoutMs);
@@ -91,50 +84,34 @@ export class Requester {
     return this.#send(subject, 'write', request);
   }
 
-  /** Ends the requests that are waiting for another attempt, so that they do not keep the process alive. */
   close(): void {
-    this.#closing.abort();
+    this.#retries.close();
   }
 
-  async #send<T>(subject: string, access: Access, request: (attempt: Attempt) => Promise<T>): Promise<T> {
-    const history: RetriedRequest = {
-      access,
-      startedAt: this.#clock.now(),
-      limit: currentWaitLimit(),
-      failures: 0,
-      throttled: 0,
+  #send<T>(subject: string, access: Access, request: (attempt: Attempt) => Promise<T>): Promise<T> {
+    let renewals = this.#renewals;
+    const attempt = async (): Promise<T> => {
+      if (!this.#hasAnswered) await this.#prepare(subject);
+      renewals = this.#renewals;
+      const result = await this.#turns.take(() =>
+        withTimeout(this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs, request),
+      );
+      this.#hasAnswered = true;
+      return result;
     };
-    // A later attempt that certainly failed says nothing about an earlier one that may have succeeded.
-    let unknown: PortError | undefined;
-    for (;;) {
-      let renewals = this.#renewals;
-      try {
-        if (!this.#hasAnswered) await this.#prepare(subject);
-        renewals = this.#renewals;
-        const result = await this.#turns.take(() =>
-          withTimeout(this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs, request),
-        );
-        this.#hasAnswered = true;
-        this.#retries.served(access);
-        return result;
-      } catch (error) {
-        if (isPortError(error)) throw unknown ?? error;
-        if (error instanceof TimedOut && !this.#hasAnswered)
-          this.#silentUntil = systemClock.now() + SILENCE_MS;
-        // The SDK's error is not kept as the cause, because it holds the request with its credentials.
-        const found = this.#service.describe(error);
-        const failure = toPortError(subject, found, { writes: access === 'write' });
-        this.#hasAnswered ||= found.status !== undefined;
-        if (failure.failure === 'outcomeUnknown') unknown ??= failure;
-        if (failure.failure === 'denied') await this.#reloadCredentials();
-        const mayPass = failure.isTransient || found.isCorrected === true || this.#renewals !== renewals;
-        const isInterrupted = this.#ending.aborted;
-        const pause = this.#retries.pauseAfter(history, { found, mayPass, isInterrupted });
-        if (pause !== undefined)
-          await rest(this.#clock, pause.ms, pause.isExtra ? this.#ending : this.#closing.signal);
-        if (pause === undefined || this.#closing.signal.aborted) throw unknown ?? failure;
-      }
-    }
+    const explain = async (error: unknown): Promise<FailedAttempt> => {
+      if (isPortError(error)) return { failure: error, mayPass: false };
+      const isTimeout = error instanceof TimedOut;
+      if (isTimeout && !this.#hasAnswered) this.#silentUntil = systemClock.now() + SILENCE_MS;
+      // The SDK's error is not kept as the cause, because it holds the request with its credentials.
+      const found = this.#service.describe(error);
+      const failure = toPortError(subject, found, { writes: access === 'write' });
+      this.#hasAnswered ||= found.status !== undefined;
+      if (failure.failure === 'denied') await this.#reloadCredentials();
+      const mayPass = failure.isTransient || found.isCorrected === true || this.#renewals !== renewals;
+      return { failure, mayPass, isTimeout, found };
+    };
+    return this.#retries.send(access, attempt, explain);
   }
 
   /** If the source of the credentials fails, the previous ones stay in use, and the denial is reported. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { TimedOut } from '../../../src/repository/backends/progress.ts';
 import { Requester } from '../../../src/repository/backends/requester.ts';
 import { withWaitLimit } from '../../../src/repository/backends/waitLimit.ts';
 import type { Clock } from '../../../src/system/ports.ts';
@@ -83,10 +84,24 @@ test('waits only once, and briefly, for a store that goes down during a command'
   const { seen, get } = openStore(INTERNAL_ERROR, (_, key) => key === 'first');
   await get('first');
   await expect(get()).rejects.toMatchObject({ failure: 'unavailable' });
-  expect(seen.now).toBeLessThan(3_000);
+  expect(seen.now).toBeLessThan(2_000);
   seen.attempts = 0;
   await expect(get()).rejects.toMatchObject({ failure: 'unavailable' });
   expect(seen.attempts).toBe(3);
+});
+
+test.each([
+  ['completes a request that fails slowly five times', new Error('refused'), 'value', 6],
+  ['makes no extra attempts after timeouts while nothing is served', new TimedOut(), 'unavailable', 3],
+])('%s', async (_, error, outcome, attempts) => {
+  const { seen, get } = openStore(INTERNAL_ERROR, (_, key) => {
+    if (key === 'first' || seen.attempts > 6) return true;
+    seen.now += 30_000;
+    throw error;
+  });
+  await get('first');
+  expect(await get().catch(({ failure }) => failure)).toBe(outcome);
+  expect(seen.attempts).toBe(1 + attempts);
 });
 
 test('does not take successful reads for progress of the writes', async () => {

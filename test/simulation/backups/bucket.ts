@@ -4,6 +4,7 @@ import { largest } from '../../../src/core/compare.ts';
 import type { LogId } from '../../../src/core/ids.ts';
 import type { StoreFailure } from '../../../src/repository/backends/bucketFailures.ts';
 import type { Attempt } from '../../../src/repository/backends/progress.ts';
+import { Retries, USUAL_PAUSES } from '../../../src/repository/backends/retries.ts';
 import { download } from '../../../src/repository/backends/unreadable.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
 import { isInRange } from '../../../src/repository/keyRange.ts';
@@ -24,6 +25,8 @@ export interface Damage extends Span {
   knownAt: number;
 }
 
+type Send = <T>(what: string, run: () => T) => Promise<T>;
+
 const NAME = 'repository';
 
 /** An object store whose data objects can be damaged. Writing an object again heals it. */
@@ -34,6 +37,8 @@ export class Bucket {
   uploadMs = 0;
   /** Whether the next object with only known positions is stored with wrong bytes. That excuses no missing entry. */
   rotsMerges = false;
+  /** The share of a process's requests that the store refuses, once it has served one of that connection. */
+  failureRate = 0;
   /** When a data object was last deleted. */
   entriesDeletedAt = 0;
   readonly #world: BackupWorld;
@@ -102,8 +107,9 @@ export class Bucket {
 
   #connect(from?: SimProcess): Repository {
     const { network, rng } = this.#world;
-    const call = async <T>(what: string, run: () => T): Promise<T> =>
+    const send = async <T>(what: string, run: () => T): Promise<T> =>
       from === undefined ? run() : network.call(from, NAME, { what, timeoutMs: 1_500 }, async () => run());
+    const call = from !== undefined && this.failureRate > 0 ? this.#withFailures(from, send) : send;
     const list = (prefix: string) => call(`list ${prefix}`, () => this.#list(prefix));
     return {
       url: `memory:${this.repositoryId}`,
@@ -131,6 +137,23 @@ export class Bucket {
       storedAt: async (key) => this.#objects.get(key)?.storedAt,
       probe: async () => ({ createIfAbsent: true, readAfterWrite: true, listAfterWrite: true, problems: [] }),
       close: async () => {},
+    };
+  }
+
+  /** The refused requests are repeated by the code that all drivers share. */
+  #withFailures({ clock, random }: SimProcess, send: Send): Send {
+    const retries = new Retries({ clock, random, pauses: USUAL_PAUSES });
+    let hasServed = false;
+    return (what, run) => {
+      const attempt = async () => {
+        if (hasServed && this.#world.rng.chance(this.failureRate))
+          throw failure(NAME, what, 'unavailable', 'internal error');
+        const result = await send(what, run);
+        hasServed = true;
+        return result;
+      };
+      const access = /^(get|list) /.test(what) ? 'read' : 'write';
+      return retries.send(access, attempt, (error) => ({ failure: error, mayPass: error.isTransient }));
     };
   }
 

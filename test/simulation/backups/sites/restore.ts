@@ -131,13 +131,15 @@ export async function restoreWithLostState(estate: Estate): Promise<Deployment> 
   return restored;
 }
 
-/** A server goes down during the restore, which must succeed at its first attempt. */
+/** A server goes down and the store may refuse some requests, but the restore must succeed at its first attempt. */
 export async function restoreWithRestart(estate: Estate): Promise<Deployment> {
   const { world, production } = estate;
   const site = emptySite(estate, production.site);
   const process = world.process('restore');
   const checkCopies = restartServer(site, process);
+  site.bucket.failureRate = world.rng.pick([0, 0.1, 0.2]);
   const plan = await world.attempt(runRestore(estate, site, 'latest', {}, process));
+  site.bucket.failureRate = 0;
   world.require('a restore succeeds', plan !== undefined, 'it failed after a server went down');
   const restored = new Deployment(site);
   if (plan === undefined) return restored;
