@@ -12,11 +12,13 @@ import {
   repairStepSchema,
   type SegmentRepair,
 } from '../../../core/native/repair.ts';
-import { byName, capital, inflect, listOf, names, plural } from '../../../core/text.ts';
+import { byName, capital, inflect, listOf, logsText, names, plural } from '../../../core/text.ts';
 import { logContext } from '../../../engines/native/cluster.ts';
 import { eachLog, Room } from '../../../engines/native/manyLogs.ts';
 import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
+import { readAllRegisters } from '../../../engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../engines/native/reconfigure/observe.ts';
+import { dropDiscardedAttempts } from '../../../engines/native/restore/leftovers.ts';
 import { recordCopies } from '../../../engines/native/verify/recordCopies.ts';
 import {
   closeCopies,
@@ -78,7 +80,7 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
       });
     });
   };
-  const { toEnd = [] } = plan;
+  const { toEnd = [], discarded = [] } = plan;
   const endSteps = toEnd.map(
     ({ logId, logletId }): Step<Input> => ({
       name: encodeLogStep({ logId, action: 'reconfigure' }),
@@ -109,6 +111,17 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
           run: ({ cluster }) => giveDescriptor(cluster, one),
         }),
       ),
+      // This frees the space for the new copies.
+      discarded.length > 0 &&
+        tolerant<Input>({
+          name: 'delete the discarded copies',
+          describe: `Delete the copies of ${logsText(discarded)} that a restore gave up when it lost a server.`,
+          run: async ({ cluster }) => {
+            const registers = [...(await readAllRegisters(cluster))];
+            const planned = new Set(discarded);
+            await dropDiscardedAttempts(cluster, new Map(registers.filter(([id]) => planned.has(id))));
+          },
+        }),
       { inner: plan.logs.flatMap(logSteps), run: repairLogs },
       { inner: endSteps, run: (input) => eachLog(endSteps, (step) => runSteps([step], input)) },
       toEnd.length > 0 &&
@@ -153,7 +166,10 @@ export async function repairChosen(
   const logs = whole.logs
     .map((log) => ({ ...log, segments: log.segments.filter((segment) => isChosen(log.logId, segment)) }))
     .filter(({ segments }) => segments.length > 0);
-  const plan = completePlan<RepairPlan>({ ...whole, descriptors: [], logs, toEnd: [] }, repairSteps);
+  const plan = completePlan<RepairPlan>(
+    { ...whole, descriptors: [], discarded: [], logs, toEnd: [] },
+    repairSteps,
+  );
   // The stores record the progress, so these steps need no journal.
   const journal: Journal = { runId, step: (_, run) => run(), report: () => [] };
   const result = await applyRepair({ cluster, plan, journal, ...(onRestored && { onRestored }) });

@@ -13,8 +13,9 @@ import {
 import { findTooFewMembers } from '../../../core/findings/native/configuredCopies.ts';
 import { barred, isUsable, runChecks } from '../../../core/findings/native/findings.ts';
 import { becomesWhole, planRedundancy, type Redundancy } from '../../../core/findings/native/redundancy.ts';
-import type { ClusterId, ServerId } from '../../../core/ids.ts';
+import type { ClusterId, LogId, ServerId } from '../../../core/ids.ts';
 import { type Chain, findSegment } from '../../../core/native/chain.ts';
+import { isDiscardedAttempt } from '../../../core/native/discardedAttempts.ts';
 import { liveMembers } from '../../../core/native/reconstruct/candidates.ts';
 import type { LogletInfo } from '../../../core/native/reconstruct/logletInfo.ts';
 import type { CopyRepair, NewCopy, SegmentRepair } from '../../../core/native/repair.ts';
@@ -34,6 +35,8 @@ export const repairPlanSchema = z.strictObject({
    * Descriptors are repaired first, in a plan of their own, because less may have to be copied afterwards.
    */
   descriptors: z.array(damagedDescriptorSchema),
+  /** The logs of which a server still holds a copy that a restore gave up. */
+  discarded: z.array(logIdSchema).exactOptional(),
   logs: z.array(logRepairSchema),
   /** The last loglets that have too few servers. They are ended first, because only then can they get more copies. */
   toEnd: z.array(z.strictObject({ logId: logIdSchema, logletId: logletIdSchema })).exactOptional(),
@@ -110,7 +113,11 @@ export function draftRepair(input: RepairInput): Draft<RepairPlan> {
       ? { logId: log.logId, logletId: log.last.info.logletId }
       : [],
   );
-  const hasWork = logs.length + descriptors.length + toEnd.length > 0;
+  const discarded = findDiscarded(
+    state,
+    repairable.map(({ log }) => log),
+  );
+  const hasWork = logs.length + descriptors.length + toEnd.length + discarded.length > 0;
   return {
     schemaVersion: 1,
     kind: 'repair',
@@ -123,12 +130,23 @@ export function draftRepair(input: RepairInput): Draft<RepairPlan> {
     replace,
     ...(bandwidthMiB !== undefined && { bandwidthMiB }),
     descriptors,
+    ...(discarded.length > 0 && { discarded }),
     logs,
     ...(toEnd.length > 0 && { toEnd }),
     left: planned.flatMap(({ log, segments }) =>
       segments.flatMap((one) => explainShortfall(log, one, state)),
     ),
   };
+}
+
+function findDiscarded({ servers }: ClusterState, logs: readonly LogState[]): LogId[] {
+  const registers = new Map(logs.map(({ logId, register }) => [logId, register]));
+  const found = [...servers.values()].flatMap(({ state, server: { answer } }) =>
+    state === 'ok' && answer.kind === 'answered'
+      ? answer.loglets.filter((copy) => isDiscardedAttempt(copy, registers.get(copy.descriptor.logId)))
+      : [],
+  );
+  return [...new Set(found.map(({ descriptor }) => descriptor.logId))].sort();
 }
 
 function planLog({ logId, register }: LogState, all: readonly Redundancy[]): RepairPlan['logs'] {

@@ -14,8 +14,9 @@ export const planRepair = planner(draftRepair, repairSteps);
 /** Formats a repair plan for the operator to review. */
 export function repairText(plan: RepairPlan): string {
   const segments = sumBy(plan.logs, (log) => log.segments.length) + (plan.toEnd?.length ?? 0);
+  const otherwise = plan.discarded ? 'delete discarded copies' : 'no segment can be repaired';
   return [
-    titleOf(plan, segments === 0 ? 'no segment can be repaired' : `repair ${plural(segments, 'segment')}`),
+    titleOf(plan, segments === 0 ? otherwise : `repair ${plural(segments, 'segment')}`),
     ...leftText(plan.left),
     ...silentText(plan),
     ...endingText(plan, { hasUnresolved: plan.problems.length + plan.left.length > 0 }),

@@ -2,9 +2,9 @@ import { DrError, ignoreDrError } from '../../../core/errors.ts';
 import type { LogId, LogletId, ServerId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
 import type { Descriptor } from '../../../core/native/descriptor.ts';
+import { isDiscardedAttempt } from '../../../core/native/discardedAttempts.ts';
 import { FIRST_GENERATION } from '../../../core/native/generation.ts';
 import type { LogletState } from '../../../core/native/logletState.ts';
-import { isSameRestore } from '../../../core/native/restorePoint.ts';
 import { askAll, describeReplies, valuesIn } from '../../../log/askAll.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
 import type { Cluster } from '../cluster.ts';
@@ -41,19 +41,12 @@ export async function dropLeftovers(
   }
 }
 
-/**
- * Deletes the first loglets that a restore gave up when it lost a server. This must wait until the register names
- * another attempt, because the restore would create a deleted loglet again, with another descriptor. A copy that
- * cannot be deleted now is an orphan, which a later trim collects.
- */
+/** A server that is unreachable now keeps its copies until a repair deletes them. */
 export async function dropDiscardedAttempts(
   cluster: Cluster,
   registers: ReadonlyMap<LogId, Chain | undefined>,
 ): Promise<void> {
-  const isDiscarded = ({ logId, logletId }: Descriptor, { close }: LogletState): boolean => {
-    const installed = registers.get(logId)?.segments[0]?.logletId ?? logletId;
-    // A closed copy was once in a chain, so it is the evidence of a fork.
-    return installed !== logletId && isSameRestore(installed, logletId) && close === undefined;
-  };
+  const isDiscarded = ({ logId }: Descriptor, copy: LogletState): boolean =>
+    isDiscardedAttempt(copy, registers.get(logId));
   await ignoreDrError(() => dropLeftovers(cluster, isDiscarded), 'E_UNREACHABLE');
 }

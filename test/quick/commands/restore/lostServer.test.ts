@@ -134,6 +134,7 @@ test('a repair gives the history and the open segment their copies after the ser
   const { findings, logs } = await assess(cluster);
   expect(findings.filter(({ code }) => code.includes('REPLICAT'))).toEqual([]);
   expect(logs[0].segments.at(-1).nodeset).toHaveLength(3);
+  expect(await readRestoredTails(site)).toEqual([[7n], [7n], [7n]]);
   for (const id of ['s1', 's3']) site.world.server(id).kill();
   expect((await texts(site.log(), { to: 8n })).join('')).toBe('abcdefgX');
 });

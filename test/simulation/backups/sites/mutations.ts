@@ -35,6 +35,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     '',
   ),
   mutation('a request gets only its ordinary attempts', 'failures >= UNRELIABLE.attempts', 'true'),
+  mutation('a repair keeps discarded copies', '...(discarded.length > 0 && { discarded }),', ''),
   mutation('a repair ignores the configured number of copies', 'Math.max(wanted, configured)', 'wanted'),
   mutation('a repair leaves a last loglet on too few servers', '...(toEnd.length > 0 && { toEnd }),', ''),
   mutation('--as-copy is ignored', 'if (destination.asCopy) return [];', ''),

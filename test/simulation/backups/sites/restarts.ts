@@ -32,9 +32,16 @@ export function restartServer(site: Site, process: SimProcess): () => Promise<vo
     const { nodesetSize } = cluster.policy;
     const before = await assess(cluster);
     const isWhole = before.logs.every(({ segments }) => segments[0].nodeset.length === nodesetSize);
-    world.require('a restore waits for a server that returns', isWhole || awayMs === Infinity, `${awayMs} ms`);
+    world.require(
+      'a restore waits for a server that returns',
+      isWhole || awayMs === Infinity,
+      `${awayMs} ms`,
+    );
     if (before.findings.some(({ next }) => next?.verb === 'repair')) await repair(cluster);
     await requireCopies(site);
+    // A discarded copy endangers nothing, so `assess` does not ask for this repair.
+    await repair(cluster);
+    await requireOneAttempt(site);
   };
 }
 
@@ -42,7 +49,7 @@ async function listCopies(server) {
   return (await toArray(server.inventory())).flatMap(({ state }) => state ?? []);
 }
 
-async function requireOneAttempt(site: Site, away): Promise<void> {
+async function requireOneAttempt(site: Site, away?: unknown): Promise<void> {
   const { metaStore } = site.open();
   for (const server of site.servers.values())
     for (const { descriptor } of server === away ? [] : await listCopies(server)) {
