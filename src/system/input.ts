@@ -133,7 +133,5 @@ function findEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' {
 function decodeText(bytes: Buffer, path: string): string {
   // The longest string is a few characters short of the largest limit.
   if (bytes.length > constants.MAX_STRING_LENGTH) throw tooLarge(INPUT_LIMITS.textBytes, path);
-  const encoding = findEncoding(bytes);
-  if (encoding === 'utf-8') return bytes.toString('utf8', bytes.toString('hex', 0, 3) === 'efbbbf' ? 3 : 0);
-  return (encoding === 'utf-16be' ? bytes.swap16() : bytes).toString('utf16le', 2);
+  return new TextDecoder(findEncoding(bytes)).decode(bytes);
 }
