@@ -7,6 +7,7 @@ import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { type ExtraEvidence, observe } from '../../src/engines/native/observe/observe.ts';
 import type { MetaStore } from '../../src/log/metaStore.ts';
 import { Snapshots } from '../../src/repository/native/snapshots/snapshots.ts';
+import { Budget } from '../../src/system/budget.ts';
 import { CLUSTER_ID, type TestCluster } from './cluster.ts';
 import { MemoryMetaStore } from './memory/metaStore.ts';
 import { memoryJournal } from './memoryJournal.ts';
@@ -18,6 +19,7 @@ export function operationsOn(cluster: TestCluster, difference: Partial<Cluster> 
   return {
     clusterId: CLUSTER_ID,
     name: 'test',
+    budget: new Budget(),
     logServers: cluster.servers,
     locations: new Map(
       [...cluster.servers.values()].map((server, index) => [server.serverId, `r1/z${(index % 3) + 1}`]),

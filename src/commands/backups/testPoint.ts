@@ -187,10 +187,11 @@ async function throwAwayCluster(
         'The live cluster was not changed.',
     });
   const durability = { kind: 'all' } as const;
-  const { clock, random, reporter } = cluster;
+  const { budget, clock, random, reporter } = cluster;
   const temporary: Cluster = {
     clusterId: id,
     name: 'throw-away',
+    budget,
     clock,
     random,
     reporter,

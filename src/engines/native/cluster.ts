@@ -15,6 +15,7 @@ import type { ChainCache, MetaStore } from '../../log/metaStore.ts';
 import { readRestoreStatus } from '../../log/restoreState.ts';
 import type { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
+import type { Budget } from '../../system/budget.ts';
 import type { Clock, Random, Reporter } from '../../system/ports.ts';
 import { eachLog } from './manyLogs.ts';
 
@@ -45,6 +46,7 @@ export interface Cluster {
   readonly exports?: ExportRecords;
   /** The policy for new loglets, unless the operator overrides it. */
   readonly policy: LogletPolicy;
+  readonly budget: Budget;
   readonly clock: Clock;
   readonly random: Random;
   readonly reporter: Reporter;

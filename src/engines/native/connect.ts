@@ -22,6 +22,7 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { withInheritance } from '../../repository/native/inheritance/view.ts';
 import { Snapshots } from '../../repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../repository/repository.ts';
+import { processBudget, shareSockets } from '../../system/budget.ts';
 import { from, openedFrom } from '../../system/origin.ts';
 import { silentReporter } from '../../system/ports.ts';
 import { openClientRepository } from '../common/clientRepository.ts';
@@ -122,6 +123,7 @@ async function openDrivers(config: Config, context: ConnectOptions): Promise<Ope
       onNoAccess: (error) => binding.reportNoAccess(error),
       withoutWaiting: (write) => withWaitLimit(THROTTLED_MS, write),
     },
+    budget: processBudget,
     clock,
     random,
     reporter,
@@ -146,6 +148,7 @@ async function openStores(
   const common = {
     requestTimeoutMs,
     waitOnce: true,
+    connections: shareSockets(config.logServers.length),
     checksVersion: true,
     descriptors: new Descriptors(),
     credentials,

@@ -53,7 +53,8 @@ import {
 } from './transport.ts';
 import { assertSupportedLogServer, VersionCheck } from './versionCheck.ts';
 
-interface HttpLogServerOptions extends Pick<TransportOptions, 'url' | 'credentials' | 'waitOnce'> {
+interface HttpLogServerOptions
+  extends Pick<TransportOptions, 'url' | 'credentials' | 'waitOnce' | 'connections'> {
   readonly serverId: ServerId;
   readonly requestTimeoutMs?: number;
   readonly appendTimeoutMs?: number;

@@ -4,6 +4,7 @@ import { UNTIL_FIRST_PROBLEM } from '../../core/codec/common.ts';
 import { parseJson } from '../../core/codec/json.ts';
 import { compiled, SameText } from '../../core/codec/remembered.ts';
 import { messageOf, PortError, UnexpectedReply } from '../../core/errors.ts';
+import { shareSockets } from '../../system/budget.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { readReplyText } from '../../system/input.ts';
 import { describeBareStatus, isBackendDown } from '../../system/network.ts';
@@ -23,13 +24,12 @@ export interface TransportOptions
    */
   readonly waitOnce?: boolean;
   readonly versionCheck?: VersionCheck | undefined;
+  /** The limit on concurrent calls that the server answers by itself. */
+  readonly connections?: number;
 }
 
-/**
- * Limits on concurrent calls. `own` is for calls that the server answers by itself. `behind` is for calls in
- * which it waits for other servers, which means one append per loglet.
- */
-const CONNECTIONS = { own: 32, behind: 512 };
+/** The limit on calls in which the server waits for other servers, which means one append per loglet. */
+const CONNECTIONS_BEHIND = 512;
 
 /** A server gives up on a request that it has not received within this time. */
 const LONGEST_UPLOAD_MS = 60_000;
@@ -52,15 +52,22 @@ export class Transport {
    * A call's timeout starts only when it can be sent. Otherwise, when a thousand logs reconfigure at once, a
    * busy server would look unreachable.
    */
-  readonly #turns = { own: new Semaphore(CONNECTIONS.own), behind: new Semaphore(CONNECTIONS.behind) };
+  readonly #turns: { readonly own: Semaphore; readonly behind: Semaphore };
 
-  constructor({ probePath, waitOnce, versionCheck, ...options }: TransportOptions) {
+  constructor({
+    probePath,
+    waitOnce,
+    versionCheck,
+    connections = shareSockets(1),
+    ...options
+  }: TransportOptions) {
+    this.#turns = { own: new Semaphore(connections), behind: new Semaphore(CONNECTIONS_BEHIND) };
     if (waitOnce === true) this.#silence = new Silence(() => this.#probe());
     this.#probePath = probePath;
     this.#version = versionCheck;
     this.#timeoutMs = options.requestTimeoutMs;
-    this.#connection = new Connection({ ...options, connections: CONNECTIONS.own });
-    this.#behind = new Connection({ ...options, connections: CONNECTIONS.behind });
+    this.#connection = new Connection({ ...options, connections });
+    this.#behind = new Connection({ ...options, connections: CONNECTIONS_BEHIND });
     this.#streams = new StreamKeeper(this.#behind, this.#timeoutMs);
   }
 

@@ -10,6 +10,7 @@ import {
   refusal,
 } from '../../core/errors.ts';
 import type { LogId, LogletId, Position } from '../../core/ids.ts';
+import { LIMITS } from '../../core/limits.ts';
 import type { Entry, Segment } from '../../core/native/chain.ts';
 import { listOf } from '../../core/text.ts';
 import { objectKey } from '../../repository/native/data/format.ts';
@@ -109,7 +110,7 @@ async function readNamed(
   // A read that starts at an object's first entry is sequential, so prefetch the next objects. If a
   // prefetch fails, the read that needs the object reports the error.
   const later = from === object.from ? following.filter((one) => one.from < to) : [];
-  for (const next of later) archive.verifyObject(logId, logletId, next).catch(() => {});
+  for (const next of later) archive.readObject(logId, logletId, next).catch(() => {});
   return await reading.catch(async (error: unknown) => {
     if (isPortError(error, 'corrupt'))
       await onDamage?.(objectKey(archive.clusterId, logId, logletId, object), error.detail);
@@ -136,16 +137,18 @@ async function readFirst(resolver: Resolver, need: Need): Promise<readonly Entry
   const whole = { ...first, to: smallest(first.object.to, need.to) };
   const entries = await ignorePortError(() => resolver.read(need, whole), 'corrupt', 'notFound');
   // Other objects may hold only a part of a damaged one.
-  return entries === undefined ? await resolver.read(need, first) : takeChunk(entries);
+  return takeChunk(entries ?? (await resolver.read(need, first)));
 }
 
-function takeChunk(entries: readonly Entry[]): readonly Entry[] {
+function takeChunk(entries: Iterable<Entry>): readonly Entry[] {
+  const chunk: Entry[] = [];
   let bytes = 0;
-  const end = entries.findIndex(({ payload }) => {
-    bytes += payload.length;
-    return bytes > CHUNK_BYTES;
-  });
-  return end < 0 ? entries : entries.slice(0, Math.max(1, end));
+  for (const entry of entries) {
+    bytes += entry.payload.length;
+    if (chunk.length > 0 && (bytes > CHUNK_BYTES || chunk.length === LIMITS.batchEntries)) break;
+    chunk.push(entry);
+  }
+  return chunk;
 }
 
 /** A manifest lists the fewest objects that cover its spans, so both their starts and their ends ascend. */

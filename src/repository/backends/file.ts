@@ -6,6 +6,7 @@ import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { DrError, isPortError, messageOf, PortError, RepositoryFull } from '../../core/errors.ts';
 import { INPUT_LIMITS } from '../../core/limits.ts';
+import { processBudget } from '../../system/budget.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
   createFile,
@@ -65,14 +66,15 @@ class FileRepository implements Repository {
   putIfAbsent(key: string, bytes: Uint8Array): Promise<'created' | 'exists'> {
     return this.#write(key, (path, linked) => {
       const temporaryDir = join(this.#dir, TEMPORARY);
-      return createFile(path, bytes, { temporaryDir, linked });
+      return processBudget.takeFile(() => createFile(path, bytes, { temporaryDir, linked }));
     });
   }
 
   async put(key: string, bytes: Uint8Array): Promise<void> {
-    await this.#write(key, (path) => replaceFile(path, bytes));
+    await this.#write(key, (path) => processBudget.takeFile(() => replaceFile(path, bytes)));
   }
 
+  /** The parts may be read from other files, so this write must not hold a turn that those reads wait for. */
   async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
     const readParts = () => mapAhead(parts, 2, (part) => part.read());
     await this.#write(key, (path) => replaceFile(path, readParts()));
@@ -92,7 +94,7 @@ class FileRepository implements Repository {
 
   async #readOnce(key: string, read: (path: string) => Promise<Uint8Array>): Promise<Uint8Array | undefined> {
     try {
-      return await read(this.#pathOf(key));
+      return await processBudget.takeFile(() => read(this.#pathOf(key)));
     } catch (error) {
       if (!isFileError(error, 'ENOENT', 'ENOTDIR', 'EISDIR')) throw fileFailure(`get ${key}`, error);
       await this.#assertExists(`get ${key}`);

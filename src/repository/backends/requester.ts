@@ -1,4 +1,5 @@
 import { isPortError, messageOf, NoCredentials, PortError } from '../../core/errors.ts';
+import { OPEN_FILES } from '../../system/budget.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { systemClock, systemRandom } from '../../system/machine.ts';
 import { type Clock, steadyClock } from '../../system/ports.ts';
@@ -35,12 +36,6 @@ export interface Service {
   readonly retries?: Pauses;
 }
 
-/**
- * Further requests wait here, where their timeout has not begun. A storage client must therefore allow this many
- * connections.
- */
-export const REQUESTS_AT_A_TIME = 128;
-
 /** After the first request to a server has timed out, further requests fail immediately for this long. */
 const SILENCE_MS = 30_000;
 
@@ -57,7 +52,8 @@ export class Requester {
   readonly #firstAnswerMs: number;
   readonly #clock: Clock;
   readonly #retries: Retries;
-  readonly #turns = new Semaphore(REQUESTS_AT_A_TIME);
+  /** Further requests wait here, where their timeout has not begun. A storage client must allow as many connections. */
+  readonly #turns = new Semaphore(OPEN_FILES.bucket);
   #hasAnswered = false;
   #silentUntil = 0;
   /** Counts the reloads that found new credentials. */

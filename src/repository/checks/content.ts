@@ -1,7 +1,7 @@
 import { sha256 } from '../../core/canonical.ts';
 import type { Decoded } from '../../core/codec/chain.ts';
 import { ArchivedObject, attempt, isPortError, UnknownVersion } from '../../core/errors.ts';
-import { withRoomFor } from '../../system/largeObjects.ts';
+import { processBudget } from '../../system/budget.ts';
 import { decodeDataManifest, objectOfKey } from '../native/data/format.ts';
 import { LogArchive } from '../native/data/logArchive.ts';
 import { toLocation } from '../native/inheritance/record.ts';
@@ -34,7 +34,7 @@ async function readEntries(repository: Repository, key: string): ReturnType<Read
   const [location, object] = [toLocation(key), objectOfKey(key)];
   if (location === undefined || object === undefined) return undefined;
   const { clusterId, logId, logletId } = location;
-  const verify = () => new LogArchive({ repository, clusterId }).verifyObject(logId, logletId, object);
+  const verify = () => new LogArchive({ repository, clusterId }).readObject(logId, logletId, object);
   const error = await attempt(verify, 'corrupt', 'notFound');
   return isPortError(error, 'corrupt') ? { ok: false, problem: toSentence(error.detail) } : undefined;
 }
@@ -47,7 +47,8 @@ const READERS: readonly (readonly [key: RegExp, read: Read])[] = [
   // The key does not show whether the object holds a large record.
   [
     /\.records$/,
-    (repository, key) => withRoomFor(Infinity, () => readRecordObject(repository, key, () => false)),
+    (repository, key) =>
+      processBudget.takeForObject(Infinity, () => readRecordObject(repository, key, () => false)),
   ],
   [/^restore-points\/.*\.json$/, decodeWith(decodeRestorePoint)],
   [/^restate\/\d+\/sets\/.*\.json$/, decodeWith(decodeRegisterSet)],

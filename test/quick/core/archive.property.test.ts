@@ -109,10 +109,34 @@ describe('an object of entries', () => {
         const [head, entries] = [headOf(from, all.length), entriesOf(from, all)];
         const bytes = encodeDataObject(head, entries);
         expect(encodeDataObject(head, entriesOf(from, all)).equals(bytes)).toBe(true);
-        const back = decodeDataObject(bytes, { ...head, sha256: sha256(bytes) }).copyEntries(head);
+        const back = [...decodeDataObject(bytes, { ...head, sha256: sha256(bytes) })];
         expect(back.map(({ position, payload }) => [position, Buffer.from(payload)])).toEqual(
           entries.map(({ position, payload }) => [position, Buffer.from(payload)]),
         );
+      }),
+    );
+  });
+
+  test('is sliced and compared like a list of its entries', () => {
+    const position = fc.bigInt({ min: 0n, max: 12n });
+    const short = fc.array(fc.uint8Array({ maxLength: 1, max: 1 }), { minLength: 1, maxLength: 8 });
+    const decoded = fc.tuple(position, short).map(([from, all]) => {
+      const [head, entries] = [headOf(from, all.length), entriesOf(from, all)];
+      const bytes = encodeDataObject(head, entries);
+      return { entries, object: decodeDataObject(bytes, { ...head, sha256: sha256(bytes) }) };
+    });
+    fc.assert(
+      fc.property(decoded, decoded, position, position, (one, other, from, to) => {
+        const slice = one.object.slice({ from, to });
+        const wanted = one.entries.filter(({ position }) => position >= from && position < to);
+        expect([...slice].map(({ position, crc }) => [position, crc])).toEqual(
+          wanted.map(({ position, crc }) => [position, crc]),
+        );
+        expect(slice.payloadBytes).toBe(Buffer.concat(wanted.map(({ payload }) => payload)).length);
+        const differing = wanted.find(({ position, crc }) =>
+          other.entries.some((entry) => entry.position === position && entry.crc !== crc),
+        );
+        expect(slice.findDifference(other.object)).toBe(differing?.position);
       }),
     );
   });

@@ -62,7 +62,7 @@ test('a damaged object is replaced under its name after the setting has changed'
   await repository.put(key, Buffer.from('damaged'));
   const replaced = await store(hideObjects(repository, new Set([key])), events(100), true);
   expect(replaced).toMatchObject({ key, isCompressed: true });
-  expect(await read()).toHaveLength(100);
+  expect([...(await read())]).toHaveLength(100);
 });
 
 test('reports every inverted byte and every truncation of a compressed object as damage', async () => {

@@ -25,7 +25,8 @@ function randomEntries(from) {
   });
 }
 
-const summarize = (entries) => entries.map(({ position, payload, crc }) => [position, crc32c(payload), crc]);
+const summarize = (entries) =>
+  [...entries].map(({ position, payload, crc }) => [position, crc32c(payload), crc]);
 
 describe.each(['plain', 'encrypted'])('large objects in a repository that is %s', (kind) => {
   async function store() {

@@ -6,6 +6,7 @@ import type { LogServer } from '../../../src/log/logServer.ts';
 import { ofCluster } from '../../../src/log/metastore/sameCluster.ts';
 import { LogArchive } from '../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import { Budget } from '../../../src/system/budget.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
 import { logServerSeenBy, type ServerWatch } from '../sim/logServer.ts';
@@ -72,14 +73,23 @@ export class Site {
     const { clock, random, name } = from ?? world.process('operator');
     const repository = bucket.open(from, this);
     const tell = (message: string) => story.tell(() => `${name}: ${message}`);
+    // A killed process never returns what it has taken.
+    const budget = new Budget();
     return {
       clusterId,
       name: this.name,
+      budget,
       logServers: from ? new Map([...servers].map(([id, one]) => [id, this.#seenBy(from, one)])) : servers,
       locations: new Map([...servers].map(([id, { disk }]) => [id, disk.server.location])),
       metaStore: ofCluster(clusterId, from ? metaStore.seenBy(from, network) : metaStore.registers),
       snapshots: new Snapshots({ repository, clusterId, clock, random, writtenBy: name }),
-      archive: new LogArchive({ repository, clusterId, objectBytes, compression: random.below(2) === 0 }),
+      archive: new LogArchive({
+        repository,
+        clusterId,
+        objectBytes,
+        budget,
+        compression: random.below(2) === 0,
+      }),
       policy: {
         durability,
         nodesetSize: durability.kind === 'all' ? 2 : 3,

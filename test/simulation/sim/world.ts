@@ -26,6 +26,7 @@ import type { LogServer } from '../../../src/log/logServer.ts';
 import type { ChainCache } from '../../../src/log/metaStore.ts';
 import { ensureRepositoryIdentity } from '../../../src/repository/identity.ts';
 import { Snapshots } from '../../../src/repository/native/snapshots/snapshots.ts';
+import { Budget } from '../../../src/system/budget.ts';
 import { MemoryChainCache } from '../../support/chainCache.ts';
 import { memoryExports } from '../../support/memory/exports.ts';
 import { MemoryLogServer } from '../../support/memory/logServer.ts';
@@ -287,6 +288,7 @@ export class World {
     return {
       clusterId: CLUSTER_ID,
       name: 'simulated',
+      budget: new Budget(),
       logServers: this.logServersFor(process),
       locations: new Map([
         ...this.configured,

@@ -14,7 +14,7 @@ import {
 } from '../../../core/native/repair.ts';
 import { byName, capital, inflect, listOf, logsText, names, plural } from '../../../core/text.ts';
 import { logContext } from '../../../engines/native/cluster.ts';
-import { eachLog, Room } from '../../../engines/native/manyLogs.ts';
+import { eachLog } from '../../../engines/native/manyLogs.ts';
 import { observeCluster } from '../../../engines/native/observe/clusterState.ts';
 import { readAllRegisters } from '../../../engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../engines/native/reconfigure/observe.ts';
@@ -63,7 +63,6 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
     const shared = {
       pace: new Pace(clock, plan.bandwidthMiB),
       window: new SendWindow(clock, input.cluster.archive?.objectBytes),
-      room: new Room(),
     };
     await eachLog(plan.logs, async (planned) => {
       const now = await readRemainingWork(cluster, planned).catch(

@@ -135,7 +135,8 @@ export class ArchivedLog {
     const object = stored?.objects.find((one) => one.to === to);
     if (object === undefined || !LOGLET_TRAITS[kind].mayReassignPositions) return undefined;
     const read = () => this.#deps.archive.readObject(this.logId, logletId, object);
-    const entry = (await ignorePortError(read, 'corrupt', 'notFound'))?.at(-1);
+    const entries = await ignorePortError(read, 'corrupt', 'notFound');
+    const [entry] = entries?.slice(spanAt(object.to - 1n)) ?? [];
     return entry && { logletId, position: entry.position, crc: entry.crc };
   }
 

@@ -10,7 +10,7 @@ import { describeReplies } from '../../../log/askAll.ts';
 import type { SegmentRef } from '../../../repository/native/data/format.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type DataBackup, logContext } from '../cluster.ts';
-import { eachLog, Room } from '../manyLogs.ts';
+import { eachLog } from '../manyLogs.ts';
 import { type Extent, observeExtents } from '../observe/extents.ts';
 import { findLogGaps } from '../observe/gaps.ts';
 import { backupSegment, type SegmentOutcome } from './backupSegment.ts';
@@ -27,11 +27,10 @@ const MOST_ROUNDS = 3;
  * logs, and an unreadable segment does not stop the other segments.
  */
 export async function backupData(deps: DataBackup, logs: readonly LogId[]): Promise<LogDataBackup[]> {
-  const shared = { ...deps, room: new Room() };
   return await eachLog(logs, async (logId) => {
     const stage = deps.cluster.reporter.stage(`backing up the entries of log ${logId}`);
     try {
-      const result = await backupLog(shared, logId, (detail) => stage.update(detail));
+      const result = await backupLog(deps, logId, (detail) => stage.update(detail));
       stage.done(`${plural(result.sentObjects, 'object')}, ${result.sentBytes} bytes`);
       return result;
     } catch (error) {
@@ -40,10 +39,6 @@ export async function backupData(deps: DataBackup, logs: readonly LogId[]): Prom
       return { logId, ...NOTHING, problem: { code: error.code, message: error.message } };
     }
   });
-}
-
-interface SharedBackup extends DataBackup {
-  readonly room: Room;
 }
 
 const NOTHING = {
@@ -60,7 +55,7 @@ const NOTHING = {
 
 /** A trim deletes entries that a backup was about to read, so the backup starts again with the new chain. */
 async function backupLog(
-  deps: SharedBackup,
+  deps: DataBackup,
   logId: LogId,
   report: (detail: string) => void,
 ): Promise<LogDataBackup> {
@@ -82,7 +77,7 @@ async function backupLog(
 }
 
 async function backupChain(
-  deps: SharedBackup,
+  deps: DataBackup,
   chain: Chain,
   progress: (segment: Segment, object: DataObject) => void,
 ): Promise<ChainOutcome> {

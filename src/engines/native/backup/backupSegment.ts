@@ -11,7 +11,6 @@ import { listHidden, listLoglet } from '../../../repository/native/moments/store
 import type { TaskPool } from '../../../system/concurrency.ts';
 import { readSpan, type Unread } from '../client/readSpan.ts';
 import type { DataBackup } from '../cluster.ts';
-import type { Room } from '../manyLogs.ts';
 import { type Comparison, compareWithBackup, type Depth } from '../observe/compareBackup.ts';
 import { findAbsent } from '../observe/gaps.ts';
 
@@ -26,7 +25,6 @@ interface SegmentWork extends DataBackup {
   readonly final: boolean;
   /** The upload pool that all segments share. */
   readonly uploads: TaskPool;
-  readonly room: Room;
   readonly progress: (segment: Segment, object: DataObject) => void;
 }
 
@@ -108,22 +106,15 @@ async function compare(work: SegmentWork, objects: readonly DataObject[]): Promi
   const { archive, chain, segment } = work;
   const damaged = await listHidden(archive, { logId: chain.logId, logletId: segment.logletId });
   const compareWith = (some: readonly DataObject[], depth: Depth): Promise<Comparison> =>
-    work.room.take(weighLargest(some), () =>
-      compareWithBackup(work, chain, { segment, objects: some, depth }),
-    );
+    compareWithBackup(work, chain, { segment, objects: some, depth });
   const ofDamaged = await compareWith(damaged, 'all');
   if (ofDamaged.difference !== undefined || ofDamaged.rolledBack !== undefined) return ofDamaged;
   return await compareWith(objects, 'held');
 }
 
-/** A comparison holds only a few objects at a time. */
-function weighLargest(objects: readonly DataObject[]): number {
-  return objects.reduce((most, { sizeBytes }) => Math.max(most, sizeBytes), 0);
-}
-
 /** Frequent backups leave many small objects. Only the newest are merged, because a follower merges a backlog. */
 async function mergeNewest(
-  { archive, chain, segment, wanted, room, progress }: SegmentWork,
+  { archive, chain, segment, wanted, cluster, progress }: SegmentWork,
   stored: readonly DataObject[],
 ): Promise<MergeOutcome | undefined> {
   const planner = new MergePlanner({
@@ -134,7 +125,7 @@ async function mergeNewest(
   const span = planner.finish().at(-1);
   if (span === undefined) return undefined;
   const merge = () => mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
-  const result = await room.take(archive.objectBytes, merge);
+  const result = await cluster.budget.take(archive.objectBytes, merge);
   if (result.outcome === 'merged') progress(segment, result.object);
   return result;
 }
@@ -150,9 +141,11 @@ async function fillAround(work: SegmentWork, span: Span, added: DataObject[]): P
 
 /** Uploads a span as one or more objects, and resolves when all of them are durable. */
 function fill(work: SegmentWork, gap: Span, added: DataObject[]): Promise<Unread | undefined> {
-  const { segment, cluster, room } = work;
+  const { segment, cluster } = work;
   const reading = readSpan(storesOf(segment, cluster.logServers), gap, cluster.clock);
-  return room.takeForReading(gap.to - gap.from, reading, (chunks) => upload(work, { gap, chunks }, added));
+  return cluster.budget.takeForReading(gap.to - gap.from, reading, (chunks) =>
+    upload(work, { gap, chunks }, added),
+  );
 }
 
 async function upload(

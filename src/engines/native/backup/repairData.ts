@@ -24,9 +24,8 @@ import type { BrokenNeed } from '../../../repository/native/resolve/resolver.ts'
 import { checkNeeds, Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { isRestoredLoglet } from '../../../repository/native/resolve/restoredLoglets.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import { toArray } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
-import { readSpan } from '../client/readSpan.ts';
+import { collectEntries, readSpan } from '../client/readSpan.ts';
 import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
 
 /**
@@ -174,8 +173,8 @@ async function replaceObject(
   const { clusterId } = archive;
   const { logId, logletId } = need;
   const { from, to } = object;
-  const encode = async (entries: readonly Entry[] | undefined): Promise<Buffer | undefined> => {
-    if (entries === undefined || BigInt(entries.length) < to - from) return undefined;
+  const encode = async (entries: Iterable<Entry> | undefined): Promise<Buffer | undefined> => {
+    if (entries === undefined) return undefined;
     const same = await encodeAs(archive, need, object, entries);
     if (same !== undefined || !(await isRestoredLoglet(archive, need))) return same;
     // The head of an inherited object cannot be reproduced once the record that names its author is lost.
@@ -184,8 +183,9 @@ async function replaceObject(
 
   // Only the servers are asked, even for a restored segment, because its archive lacks this very object.
   const segment = findSegmentOf(chains, need);
-  const served =
-    segment && (await toArray(readSpan(storesOf(segment, cluster.logServers), object, cluster.clock))).flat();
+  const chunks = segment && readSpan(storesOf(segment, cluster.logServers), object, cluster.clock);
+  const read = chunks && (await collectEntries(chunks, { clusterId, logId, logletId, ...object }));
+  const served = read?.to === to ? read : undefined;
   const bytes = (await encode(served)) ?? (await encode(await resolver.recover(need, object)));
   if (bytes === undefined) return undefined;
   const stored = await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });

@@ -9,6 +9,7 @@ import {
 } from '../../../core/native/chain.ts';
 import { type Generation, sameGeneration } from '../../../core/native/generation.ts';
 import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
+import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import type { NamedData } from '../../../repository/native/data/format.ts';
 import { allDataPrefix, dataPrefix, isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
@@ -21,7 +22,7 @@ import type {
   SnapshotDocument,
   SnapshotRef,
 } from '../../../repository/native/snapshots/format.ts';
-import { Semaphore, toArray } from '../../../system/concurrency.ts';
+import { toArray } from '../../../system/concurrency.ts';
 import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../../common/backupReports.ts';
 import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
 
@@ -51,7 +52,6 @@ export async function verifyBackups(
     isSource: options.isSource === true,
     results: options.results ?? new Map(),
     points: await neededByPoints(archive),
-    turns: new Semaphore(DATA_LOGS_AT_A_TIME),
   };
   const logs = await mapLogs(deps, options.logs, (limited, logId, listed) =>
     verifyLog(limited, { logId, listed }, data),
@@ -77,9 +77,6 @@ export function verifyWithEntries(
   );
 }
 
-/** Each log holds one object of entries in memory while its data is verified. */
-const DATA_LOGS_AT_A_TIME = 4;
-
 async function verifyLog(
   deps: ChainBackups,
   { logId, listed }: { readonly logId: LogId; readonly listed: readonly SnapshotRef[] | undefined },
@@ -89,7 +86,6 @@ async function verifyLog(
         readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
         readonly results: ReadResults;
         readonly isSource: boolean;
-        readonly turns: Semaphore;
       }
     | undefined,
 ): Promise<LogVerdict> {
@@ -107,14 +103,12 @@ async function verifyLog(
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
   const read =
     data &&
-    (await data.turns.take(() =>
-      verifyData(data.archive, logId, {
-        chain,
-        isSource: data.isSource,
-        from,
-        results: data.results,
-      }),
-    ));
+    (await verifyData(data.archive, logId, {
+      chain,
+      isSource: data.isSource,
+      from,
+      results: data.results,
+    }));
   const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
   // If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back
   // does not mean that anything is wrong with the backups.
@@ -271,7 +265,8 @@ export async function verifyData(
         for (const span of spans) needs.push({ logId, logletId, ...span, manifest });
         data.manifests += 1;
       } else if (named.kind === 'object') {
-        await archive.verifyObject(logId, logletId, named.object);
+        const { object } = named;
+        await archive.budget.take(weighObject(object), () => archive.downloadObject(logId, logletId, object));
         data.objects += 1;
         data.bytes += named.object.sizeBytes;
       }

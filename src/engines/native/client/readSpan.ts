@@ -1,11 +1,14 @@
-import type { Span } from '../../../core/archive.ts';
+import type { DataObject, Span } from '../../../core/archive.ts';
 import { smallest, sumBy } from '../../../core/compare.ts';
 import type { Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
 import type { Entry } from '../../../core/native/chain.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import type { Reply } from '../../../log/askAll.ts';
 import type { Loglet } from '../../../log/loglets/loglet.ts';
 import { CHUNK_BYTES, type LogletRead } from '../../../log/loglets/readCopy.ts';
+import { DataObjectBuilder, type DecodedObject } from '../../../repository/native/data/dataObject.ts';
+import { TASK_BYTES, weighEntry } from '../../../system/budget.ts';
 import type { Clock } from '../../../system/ports.ts';
 
 /** A span whose first entry no server returns. */
@@ -43,12 +46,26 @@ export async function* readSpan(
     const next = read.from + BigInt(found.entries.length);
     if (next < read.to && pending.length > 0) pending.unshift(start(next, read.to));
     const count = estimateChunkLength(found.entries);
-    ahead = Math.max(1, Math.min(found.tookMs < QUICK_READ_MS ? ahead * 2 : ahead / 2, MOST_READS_AHEAD));
+    // The caller may wait for the budget once it has seen the first chunk, so nothing is read ahead until then.
+    const isFirst = ahead === 0;
+    if (isFirst) yield found.entries;
+    const most = Math.min(MOST_READS_AHEAD, Math.floor(TASK_BYTES / sumBy(found.entries, weighEntry)));
+    ahead = Math.max(1, Math.min(found.tookMs < QUICK_READ_MS ? ahead * 2 : ahead / 2, most));
     for (let from = pending.at(-1)?.to ?? next; from < span.to && pending.length < ahead; from += count)
       pending.push(start(from, smallest(from + count, span.to)));
-    yield found.entries;
+    if (!isFirst) yield found.entries;
   }
   return undefined;
+}
+
+/** Collects the entries of `readSpan` in the compact form of an object of about `sizeBytes`. */
+export async function collectEntries(
+  chunks: AsyncIterable<readonly Entry[]>,
+  { sizeBytes, ...head }: LogletLocation & Pick<DataObject, 'from' | 'sizeBytes'>,
+): Promise<DecodedObject> {
+  const builder = new DataObjectBuilder(head, sizeBytes);
+  for await (const entries of chunks) for (const entry of entries) builder.add(entry);
+  return builder.finishDecoded();
 }
 
 function startRead(loglet: Pick<Loglet, 'read'>, { from, to }: Span, clock: Pick<Clock, 'now'>): PendingRead {

@@ -6,6 +6,7 @@ import type { LogletState } from '../../../core/native/logletState.ts';
 import { askAll, type Reply } from '../../../log/askAll.ts';
 import { stopIfFenced } from '../../../log/loglets/stores.ts';
 import type { LogServer } from '../../../log/logServer.ts';
+import { weighEntry } from '../../../system/budget.ts';
 import type { SendWindow } from '../../../system/sendWindow.ts';
 
 export interface CopyTargets {
@@ -29,7 +30,7 @@ type Written = Reply<LogletState>;
  */
 export async function writeCopies(
   targets: CopyTargets,
-  source: AsyncIterable<readonly Entry[]>,
+  source: AsyncIterable<Iterable<Entry>>,
 ): Promise<Written[]> {
   const { generation, window, select = (_, entries) => entries, onWritten } = targets;
   const writers = targets.serverIds.map((serverId) => new CopyWriter(targets, serverId));
@@ -105,16 +106,13 @@ class CopyWriter {
   }
 }
 
-/** An entry costs memory and bandwidth even if it is empty. */
-const ENTRY_OVERHEAD_BYTES = 64;
-
 interface Chunk {
   readonly entries: Entry[];
   bytes: number;
 }
 
 /** Regroups entries into requests of consecutive positions. If the source fails, the entries before that still follow. */
-async function* toChunks(source: AsyncIterable<readonly Entry[]>, window: SendWindow): AsyncGenerator<Chunk> {
+async function* toChunks(source: AsyncIterable<Iterable<Entry>>, window: SendWindow): AsyncGenerator<Chunk> {
   let chunk: Chunk = { entries: [], bytes: 0 };
   const take = (): Chunk => {
     const full = chunk;
@@ -123,11 +121,12 @@ async function* toChunks(source: AsyncIterable<readonly Entry[]>, window: SendWi
   };
   try {
     for await (const entries of source) {
-      const [last, next] = [chunk.entries.at(-1), entries[0]];
-      if (last && next && next.position !== last.position + 1n) yield take();
+      let before = chunk.entries.at(-1);
       for (const entry of entries) {
+        if (before !== undefined && entry.position !== before.position + 1n) yield take();
+        before = undefined;
         chunk.entries.push(entry);
-        chunk.bytes += ENTRY_OVERHEAD_BYTES + entry.payload.length;
+        chunk.bytes += weighEntry(entry);
         if (chunk.bytes >= window.chunkBytes || chunk.entries.length === LIMITS.batchEntries) yield take();
       }
     }

@@ -3,15 +3,17 @@ import { largest, smallest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError } from '../../../core/errors.ts';
 import type { Observation } from '../../../core/evidence.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
-import { type Chain, type Entry, endOfSegment, type Segment } from '../../../core/native/chain.ts';
+import { type Chain, endOfSegment, type Segment } from '../../../core/native/chain.ts';
 import { isEnsemble, LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
 import { backedUpOf } from '../../../core/native/reconstruct/beyondEnd.ts';
 import { findRolledBackTail, tailAnswers } from '../../../core/native/tail.ts';
 import { openLoglet, storesOf } from '../../../log/loglets/kinds.ts';
+import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import { isRestoredLoglet } from '../../../repository/native/resolve/restoredLoglets.ts';
+import { ENTRY_OVERHEAD_BYTES } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { readSpan } from '../client/readSpan.ts';
+import { collectEntries, readSpan } from '../client/readSpan.ts';
 import type { Cluster, DataBackup } from '../cluster.ts';
 
 /**
@@ -59,7 +61,10 @@ export async function compareWithBackup(
   const { used } = coverageOf(live, span);
   const isThorough = LOGLET_TRAITS[segment.kind].mayReassignPositions && (depth !== 'newest' || span.to < to);
   const chosen = isThorough ? (depth === 'all' ? live : used) : used.slice(-1);
-  const compare = (object: DataObject) => compareObject(deps, { logId, segment, span }, object);
+  const compare = (object: DataObject) =>
+    deps.cluster.budget.take(weighComparison(object), () =>
+      compareObject(deps, { logId, segment, span }, object),
+    );
   const results = await TaskPool.each(chosen, OBJECTS_AT_A_TIME, compare);
   const isComplete = !results.includes('unknown');
   if (!results.some(isPosition))
@@ -74,6 +79,10 @@ export async function compareWithBackup(
 }
 
 const OBJECTS_AT_A_TIME = 4;
+
+function weighComparison(object: DataObject): number {
+  return weighObject(object) + ENTRY_OVERHEAD_BYTES * Number(object.to - object.from);
+}
 
 /** A position is the first one at which an object differs from the servers. */
 type ObjectResult = Position | 'same' | 'unknown';
@@ -93,11 +102,11 @@ async function compareObject(
 ): Promise<ObjectResult> {
   const [from, to] = [largest(object.from, span.from), smallest(object.to, span.to)];
   if (from >= to) return 'same';
-  const stored: Entry[] = [];
-  for await (const entries of readSpan(openLoglet(segment, cluster.logServers), { from, to }, cluster.clock))
-    for (const entry of entries) stored.push(entry);
-  if (stored.length === 0) return 'unknown';
-  const isWhole = BigInt(stored.length) === object.to - object.from;
+  const chunks = readSpan(openLoglet(segment, cluster.logServers), { from, to }, cluster.clock);
+  const location = { clusterId: archive.clusterId, logId, logletId: segment.logletId };
+  const stored = await collectEntries(chunks, { ...location, from, sizeBytes: object.sizeBytes });
+  if (stored.count === 0) return 'unknown';
+  const isWhole = stored.from === object.from && stored.to === object.to;
   const encode = () => encodeAs(archive, { logId, logletId: segment.logletId }, object, stored);
   const encoded = isWhole ? await attempt(encode) : undefined;
   if (encoded !== undefined) return isPortError(encoded) ? 'unknown' : 'same';
@@ -107,11 +116,7 @@ async function compareObject(
     const isRestored = await isRestoredLoglet(archive, { logId, logletId: segment.logletId });
     return isWhole && !isRestored ? from : 'unknown';
   }
-  const different = stored.find(({ position, payload }) => {
-    const other = saved[Number(position - object.from)];
-    return other !== undefined && Buffer.compare(other.payload, payload) !== 0;
-  });
-  return different?.position ?? (BigInt(stored.length) === to - from ? 'same' : 'unknown');
+  return stored.findDifference(saved) ?? (stored.to === to ? 'same' : 'unknown');
 }
 
 const SEGMENTS_AT_A_TIME = 4;

@@ -1,6 +1,7 @@
 import { type ArchiveRef, coverageOfAll, union } from '../../../core/archive.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { Segment } from '../../../core/native/chain.ts';
+import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { writeInheritance } from '../../../repository/native/inheritance/record.ts';
 import type { Piece } from '../../../repository/native/resolve/cover.ts';
@@ -8,9 +9,10 @@ import type { LogOfCut, NativeCut, Need } from '../../../repository/native/resol
 import { listNeeds } from '../../../repository/native/resolve/needs.ts';
 import { toReadError } from '../../../repository/native/resolve/resolution.ts';
 import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
+import type { Budget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type Cluster, requireArchive } from '../cluster.ts';
-import { eachLog, Room } from '../manyLogs.ts';
+import { eachLog } from '../manyLogs.ts';
 
 const UPLOADS = 4;
 
@@ -31,7 +33,7 @@ interface Inheriting {
   /** The entries of the lost cluster. */
   readonly resolver: Resolver;
   readonly own: LogArchive;
-  readonly room: Room;
+  readonly budget: Budget;
 }
 
 /**
@@ -39,7 +41,7 @@ interface Inheriting {
  * cannot be inherited, such as those of open batches. Idempotent. Throws `PortError`.
  */
 export async function inheritEntries(
-  { resolver: source, own, room }: Inheriting,
+  { resolver: source, own, budget }: Inheriting,
   log: LogOfCut,
   { index, logletId, start }: Segment,
 ): Promise<Omit<ArchiveRef, 'repositoryId'>> {
@@ -59,7 +61,7 @@ export async function inheritEntries(
   const held = await TaskPool.each(all, UPLOADS, async ({ need, piece, mayInherit }) => {
     if (mayInherit && inheritance?.findHolder(piece.object) !== undefined) return piece.object;
     const upload = async () => await own.putObject(logId, logletId, await source.read(need, piece));
-    return await room.take(piece.object.sizeBytes, upload);
+    return await budget.take(weighObject(piece.object), upload);
   });
   const spans = union(log.segments);
   const { digest } = await own.putManifest(
@@ -78,7 +80,7 @@ export interface RestoredCut {
 
 /** For logs whose entries are on the servers. A failure is only a warning, because a backup uploads what is missing. */
 export async function inheritAll({ cluster, point, resolver }: RestoredCut): Promise<void> {
-  const inheriting = { resolver, own: requireArchive(cluster), room: new Room() };
+  const inheriting = { resolver, own: requireArchive(cluster), budget: cluster.budget };
   const failure = await attempt(() =>
     eachLog(point.logs, async (log) => {
       const first = (await cluster.metaStore.get(log.logId))?.segments[0];

@@ -1,15 +1,16 @@
-import { coverageOf, type DataObject, holds, type Span, within, without } from '../../../core/archive.ts';
+import { coverageOf, type DataObject, type Span, within, without } from '../../../core/archive.ts';
 import { digestOf } from '../../../core/canonical.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { findLoglet, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { endedSegments } from '../../../core/findings/native/redundancy.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
-import type { Chain, Entry, Segment } from '../../../core/native/chain.ts';
+import type { Chain, Segment } from '../../../core/native/chain.ts';
 import { liveCopies } from '../../../core/native/reconstruct/candidates.ts';
 import { uncoveredInAnyStripe } from '../../../core/native/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../core/native/restoredSegment.ts';
 import { plural } from '../../../core/text.ts';
+import type { DecodedObject } from '../../../repository/native/data/dataObject.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -180,12 +181,8 @@ async function whereTheyDiffer(
     if (theirs === undefined) continue;
     for (const one of beside) {
       const ours = await archive.readObject(logId, logletId, one);
-      const first = theirs.find(({ position, payload }) => {
-        const same = ours[Number(position - one.from)];
-        if (position < one.from || !holds([wanted], position)) return false;
-        return same !== undefined && Buffer.compare(same.payload, payload) !== 0;
-      });
-      if (first !== undefined) return first.position;
+      const first = theirs.slice(wanted).findDifference(ours);
+      if (first !== undefined) return first;
     }
   }
   return undefined;
@@ -202,6 +199,6 @@ export function namesDigest(objects: readonly DataObject[]): string {
 async function readSound(
   archive: LogArchive,
   { logId, logletId, object }: { logId: LogId; logletId: LogletId; object: DataObject },
-): Promise<readonly Entry[] | undefined> {
+): Promise<DecodedObject | undefined> {
   return await ignorePortError(() => archive.readObject(logId, logletId, object), 'corrupt', 'notFound');
 }

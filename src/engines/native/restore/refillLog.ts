@@ -22,16 +22,18 @@ import { inBrackets, type LiveServers, probeServers } from '../../../log/client/
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy } from '../../../log/loglets/stores.ts';
+import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import type { Piece } from '../../../repository/native/resolve/cover.ts';
 import type { LogOfCut, Need } from '../../../repository/native/resolve/needs.ts';
 import { listNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
 import { toReadError } from '../../../repository/native/resolve/resolution.ts';
-import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
+import { OBJECTS_AT_A_TIME, type Resolver } from '../../../repository/native/resolve/resolver.ts';
+import { TASK_BYTES } from '../../../system/budget.ts';
 import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
 import { SendWindow } from '../../../system/sendWindow.ts';
 import { type CopyTargets, writeCopies } from '../client/writeCopies.ts';
 import { type Cluster, logContext, newLogIn, requireArchive } from '../cluster.ts';
-import { eachLog, READ_AHEAD_BYTES, Room } from '../manyLogs.ts';
+import { eachLog } from '../manyLogs.ts';
 import { attachHistory } from './attachHistory.ts';
 import { CopyProgress, type SizedLog } from './copyProgress.ts';
 import type { RestoredCut } from './inherit.ts';
@@ -52,7 +54,6 @@ interface Refill {
   /** Present if the goal is `attach`. */
   readonly repositoryId: string | undefined;
   readonly window: SendWindow;
-  readonly room: Room;
   readonly servers: ReturningServers;
   /** Called before each attempt to copy, with the position that every copy has reached. */
   readonly onResume: (position: Position) => void;
@@ -103,7 +104,7 @@ export async function refillLogs<Item>(
   );
   let [done, bytes] = [0, 0];
   const estimate = sizes && new CopyProgress(cluster.clock, sizes);
-  const [window, room] = [new SendWindow(cluster.clock, cluster.archive?.objectBytes), new Room()];
+  const window = new SendWindow(cluster.clock, cluster.archive?.objectBytes);
   const repositoryId = goal === 'attach' ? await cluster.snapshots?.ensureRepositoryIdentity() : undefined;
   const narrow = new Map<LogId, string>();
   const refill: RefillLog = async (source) => {
@@ -128,7 +129,6 @@ export async function refillLogs<Item>(
       logId: as ?? source,
       repositoryId,
       window,
-      room,
       servers,
       onNarrow: (complaints: string) => void narrow.set(as ?? source, complaints),
       progress,
@@ -189,13 +189,17 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
 }
 
 async function inherit(
-  { cluster, resolver, log, room, repositoryId }: Refill,
+  { cluster, resolver, log, repositoryId }: Refill,
   descriptor: Descriptor,
 ): Promise<ArchiveRef> {
   if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
   return {
     repositoryId,
-    ...(await inheritEntries({ resolver, own: requireArchive(cluster), room }, log, toSegment(descriptor))),
+    ...(await inheritEntries(
+      { resolver, own: requireArchive(cluster), budget: cluster.budget },
+      log,
+      toSegment(descriptor),
+    )),
   };
 }
 
@@ -268,7 +272,7 @@ async function fill(
   { logletId, generation }: Pick<Descriptor, 'logletId' | 'generation'>,
   copies: readonly Copy[],
 ): Promise<void> {
-  const { cluster, log, window, room, progress } = refill;
+  const { cluster, log, window, progress } = refill;
   const tails = new Map(copies.map(({ serverId, state }) => [serverId, state.localTail]));
   const targets: CopyTargets = {
     servers: cluster.logServers,
@@ -285,8 +289,8 @@ async function fill(
   const reached = [...tails.values()].reduce(smallest, log.end);
   refill.onResume(reached);
   const reads = await listReads(refill, reached);
-  const bytes = sumBy(reads, ({ piece }) => piece.object.sizeBytes);
-  const replies = await room.take(bytes, () => writeCopies(targets, readObjects(refill, reads)));
+  const bytes = sumBy(reads, ({ piece }) => weighObject(piece.object));
+  const replies = await cluster.budget.take(bytes, () => writeCopies(targets, readObjects(refill, reads)));
   if (agreed(replies).size < replies.length) throw await notEverywhere(refill, describeReplies(replies));
   for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
@@ -311,21 +315,18 @@ async function listReads({ resolver, log, onUnreadable }: Refill, from: Position
   throw error;
 }
 
-/** One log must not take all connections to the repository. */
-const OBJECTS_AT_A_TIME = 32;
-
 /** Yields the entries of each object, after checking its digest. */
 async function* readObjects(
   { resolver, onUnreadable }: Refill,
   reads: readonly ObjectRead[],
-): AsyncGenerator<readonly Entry[]> {
+): AsyncGenerator<Iterable<Entry>> {
   const download = async ({ need, piece }: ObjectRead) => ({
     key: piece.key,
     entries: await attempt(() => resolver.read(need, piece), 'corrupt', 'notFound'),
   });
   const weigh = ({ piece }: ObjectRead): number =>
-    Math.max(piece.object.sizeBytes, READ_AHEAD_BYTES / OBJECTS_AT_A_TIME);
-  for await (const { key, entries } of mapAhead(reads, READ_AHEAD_BYTES, download, weigh)) {
+    Math.max(piece.object.sizeBytes, TASK_BYTES / OBJECTS_AT_A_TIME);
+  for await (const { key, entries } of mapAhead(reads, TASK_BYTES, download, weigh)) {
     if (isPortError(entries)) {
       await onUnreadable?.(key, entries);
       throw entries;

@@ -1,4 +1,4 @@
-import { sumBy } from '../../../core/compare.ts';
+import { smallest, sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import { MIB } from '../../../core/quantities.ts';
@@ -72,7 +72,8 @@ async function measureShare(
     const { pieces } = await resolver.resolve(need);
     const piece = pieces[pieces.length >> 1];
     if (piece === undefined) continue;
-    const sample = (await resolver.read(need, piece)).slice(0, SAMPLED.entries);
+    const to = smallest(piece.to, piece.from + BigInt(SAMPLED.entries));
+    const sample = [...(await resolver.read(need, { ...piece, to }))];
     const sent = await server.measureRepair?.(sample);
     return sent === undefined ? 1 : sent / sumBy(sample, entryBytes);
   }

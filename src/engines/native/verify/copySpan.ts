@@ -30,7 +30,7 @@ export async function copySpan(
   input: LogRepairInput,
   { sources, targets, span }: SpanCopy,
 ): Promise<{ readonly replies: Reply<LogletState>[]; readonly unavailable: Position | undefined }> {
-  const { chain, room, pace } = input;
+  const { chain, pace } = input;
   // Concurrent copies would evict each other's objects from a shared cache.
   const { archive } = input.cluster;
   const cluster = {
@@ -61,8 +61,8 @@ export async function copySpan(
   const archivedBytes =
     sources.serverIds.length === 0 ? await measureArchive({ cluster, chain }, logletId) : undefined;
   const replies = await (archivedBytes === undefined
-    ? room.takeForReading(span.to - span.from, read(), write)
-    : room.take(archivedBytes, () => write(read())));
+    ? cluster.budget.takeForReading(span.to - span.from, read(), write)
+    : cluster.budget.take(archivedBytes, () => write(read())));
   return { replies, unavailable };
 }
 

@@ -4,15 +4,13 @@ import type { Chain } from '../../../core/native/chain.ts';
 import type { Pace } from '../../../system/pace.ts';
 import type { SendWindow } from '../../../system/sendWindow.ts';
 import type { Cluster } from '../cluster.ts';
-import type { Room } from '../manyLogs.ts';
 
 export interface LogRepairInput {
   readonly cluster: Cluster;
   readonly chain: Chain;
-  /** These three are shared by all logs of a run. */
+  /** These two are shared by all logs of a run. */
   readonly pace: Pace;
   readonly window: SendWindow;
-  readonly room: Room;
   /** Called for each chunk of a restored segment that has been copied. */
   readonly onRestored?: (logId: LogId, span: Span) => void;
 }

@@ -1,11 +1,9 @@
 import { positionsIn, type Span, within, without } from '../../../core/archive.ts';
 import { nextCommand } from '../../../core/commandLine.ts';
-import { sumBy } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import { type ClusterState, findVerdict, type LogState } from '../../../core/findings/native/clusterState.ts';
 import { lowerBound } from '../../../core/findings/native/lastLoglet.ts';
 import type { Position } from '../../../core/ids.ts';
-import type { Entry } from '../../../core/native/chain.ts';
 import { findSegment, type Segment } from '../../../core/native/chain.ts';
 import { isDescribedBy } from '../../../core/native/descriptor.ts';
 import { liveCopies, liveMembers } from '../../../core/native/reconstruct/candidates.ts';
@@ -14,6 +12,7 @@ import { givenTail, uncoveredInAnyStripe } from '../../../core/native/reconstruc
 import { inflect, listed, ranges } from '../../../core/text.ts';
 import type { VerifyProblem } from '../../../core/verification.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
+import type { DecodedObject } from '../../../repository/native/data/dataObject.ts';
 import { objectKey } from '../../../repository/native/data/format.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { Piece } from '../../../repository/native/resolve/cover.ts';
@@ -254,10 +253,10 @@ async function verifyArchived(cluster: Cluster, log: LogState, segment: Segment,
   };
   const resolver = new Resolver(new LogArchive(archive));
   const intact = new Map<string, undefined>();
-  const onRead = ({ key }: Piece, entries: readonly Entry[]): void => {
+  const onRead = ({ key }: Piece, entries: DecodedObject): void => {
     intact.set(key, undefined);
-    result.entries += entries.length;
-    result.bytes += sumBy(entries, ({ payload }) => payload.length);
+    result.entries += entries.count;
+    result.bytes += entries.payloadBytes;
   };
   for (const need of listArchivedNeeds(archive, logId, segment)) {
     const resolution = await attempt(() => resolver.verify(need, () => true, onRead));

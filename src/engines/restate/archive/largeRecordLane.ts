@@ -1,6 +1,6 @@
 import { sumBy } from '../../../core/compare.ts';
+import { processBudget } from '../../../system/budget.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/largeObjects.ts';
 import type { RecordBatch } from '../cluster.ts';
 
 /** The limits of one attempt to read a log. */
@@ -71,5 +71,5 @@ export class LargeRecordLane {
 }
 
 function readLarge<T>(read: Reader<T>): Promise<T> {
-  return withRoomFor(Infinity, () => read(ONE_LARGE_RECORD));
+  return processBudget.takeForObject(Infinity, () => read(ONE_LARGE_RECORD));
 }

@@ -1,7 +1,6 @@
 import { sha256 } from '../../../core/canonical.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
-import { MIB } from '../../../core/quantities.ts';
 import { formatSnapshotId } from '../../../core/restate/application/invocationId.ts';
 import { listed, type Repository } from '../../../repository/repository.ts';
 import { listFileParts } from '../../../repository/restate/bases/bases.ts';
@@ -9,7 +8,8 @@ import type { BaseFile, BaseLog, BaseSnapshot } from '../../../repository/restat
 import { hasSmallChunks } from '../../../repository/restate/bases/format.ts';
 import type { SnapshotCache } from '../../../repository/restate/bases/snapshotCache.ts';
 import type { SetOwner } from '../../../repository/restate/registerSets.ts';
-import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
+import { processBudget } from '../../../system/budget.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { withProgress } from '../../../system/progress.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
@@ -35,8 +35,6 @@ interface Staging {
 }
 
 const FILES_AT_A_TIME = 32;
-/** A file of at least this size is copied beside at most three others, because its chunks pass through memory. */
-const LARGE_FILE_BYTES = 8 * MIB;
 
 /**
  * Gives the copy of a snapshot its own id and directory. The new cluster eventually prunes the copy, and
@@ -77,12 +75,11 @@ export async function stageSnapshots(
       listed(destination, one, (key) => key),
     );
     const staged = new Set(lists.flat());
-    const memory = new Semaphore(4 * LARGE_FILE_BYTES);
     await withProgress(progress, work, (advance) =>
       TaskPool.each(files, FILES_AT_A_TIME, async ({ key, file }) => {
         if (staged.has(key)) return advance(file.bytes);
         const copy = () => copyFile({ source, destination, cache, advance }, key, file);
-        await memory.take(copy, Math.min(file.bytes, LARGE_FILE_BYTES));
+        await processBudget.take(2 * file.bytes, copy);
       }),
     );
   } catch (error) {

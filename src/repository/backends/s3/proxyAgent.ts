@@ -5,11 +5,11 @@ import type { SecureContext } from 'node:tls';
 import { Agent, type AgentConnectOpts } from 'agent-base';
 import { HttpProxyAgent } from 'http-proxy-agent';
 import { HttpsProxyAgent } from 'https-proxy-agent';
+import { OPEN_FILES } from '../../../system/budget.ts';
 import { findProxy } from '../../../system/proxy.ts';
-import { REQUESTS_AT_A_TIME } from '../requester.ts';
 
 /** The settings of every agent, including the SDK's own. */
-export const POOL: AgentOptions = { keepAlive: true, maxSockets: REQUESTS_AT_A_TIME };
+export const POOL: AgentOptions = { keepAlive: true, maxSockets: OPEN_FILES.bucket };
 
 /**
  * Applies the proxy variables and a private CA, which the AWS SDK ignores. It decides for each host, because

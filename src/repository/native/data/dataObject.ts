@@ -1,9 +1,9 @@
 import { z } from 'zod';
-import type { Span } from '../../../core/archive.ts';
+import type { DataObject, Span } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import { decodeJson } from '../../../core/codec/chain.ts';
 import { clusterIdSchema, crc32c, logletIdSchema, toJson } from '../../../core/codec/common.ts';
-import { sumBy } from '../../../core/compare.ts';
+import { largest, smallest } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import { type ClusterId, type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
@@ -21,6 +21,8 @@ import type { Entry } from '../../../core/native/chain.ts';
 const MAGIC = 0x564c4431;
 const HEAD_BYTES = 8;
 const ENTRY_BYTES = 8;
+/** Iterating over an object copies this much at a time. */
+const COPIED_BYTES = 64 * 1024;
 
 interface DataHead extends Span {
   readonly clusterId: ClusterId;
@@ -76,6 +78,12 @@ export class DataObjectBuilder {
     bytes.set(text, HEAD_BYTES);
     return { ...head, bytes };
   }
+
+  /** Like `finish`, for a caller that only needs the entries in a compact form. */
+  finishDecoded(): DecodedObject {
+    const { bytes, ...span } = this.finish();
+    return indexEntries(bytes, span, true);
+  }
 }
 
 export interface EncodedObject extends DataHead {
@@ -87,10 +95,22 @@ export function entryBytes({ payload }: Entry): number {
   return ENTRY_BYTES + payload.length;
 }
 
-export function encodeDataObject(head: Omit<DataHead, 'to'>, entries: readonly Entry[]): Buffer {
-  const builder = new DataObjectBuilder(head, sumBy(entries, entryBytes));
+/** The memory for reading an object: its stored and its expanded form, and the offset of each entry. */
+export function weighObject({ from, to, sizeBytes }: DataObject): number {
+  return 2 * sizeBytes + Uint32Array.BYTES_PER_ELEMENT * Number(to - from);
+}
+
+export function encodeDataObject(head: Omit<DataHead, 'to'>, entries: Iterable<Entry>): Buffer {
+  return buildDataObject(head, entries).finish().bytes;
+}
+
+/** It iterates twice, so `entries` must not be a generator. */
+export function buildDataObject(head: Omit<DataHead, 'to'>, entries: Iterable<Entry>): DataObjectBuilder {
+  let bytes = 0;
+  for (const entry of entries) bytes += entryBytes(entry);
+  const builder = new DataObjectBuilder(head, bytes);
   for (const entry of entries) builder.add(entry);
-  return builder.finish().bytes;
+  return builder;
 }
 
 interface Computed {
@@ -111,44 +131,88 @@ export function decodeDataObject(
   const found = computed.sha256;
   if (found !== expected.sha256) throw broken(`its SHA-256 is ${found}`);
   if (!hasHead(bytes, expected)) throw broken('its header does not match its name');
-  const start = HEAD_BYTES + bytes.readUInt32BE(4);
-  const offsets = [start];
-  let at = start;
-  for (let position = expected.from; position < expected.to; position += 1n) {
+  return indexEntries(bytes, expected, computed.checksums);
+}
+
+function indexEntries(bytes: Buffer, span: Span, trustsChecksums: boolean): DecodedObject {
+  const count = Number(span.to - span.from);
+  // A name may claim more entries than the object has room for.
+  const offsets = new Uint32Array(1 + Math.max(0, Math.min(count, Math.floor(bytes.length / ENTRY_BYTES))));
+  let at = HEAD_BYTES + bytes.readUInt32BE(4);
+  offsets[0] = at;
+  for (let index = 0; index < count; index += 1) {
     const length = at + ENTRY_BYTES <= bytes.length ? bytes.readUInt32BE(at) : Number.POSITIVE_INFINITY;
     const from = at + ENTRY_BYTES;
     if (length > LIMITS.entryBytes || from + length > bytes.length)
-      throw broken(`it is truncated at position ${position}`);
-    if (!computed.checksums && crc32c(bytes.subarray(from, from + length)) !== bytes.readUInt32BE(at + 4))
-      throw broken(`entry ${position} fails its checksum`);
+      throw broken(`it is truncated at position ${span.from + BigInt(index)}`);
+    if (!trustsChecksums && crc32c(bytes.subarray(from, from + length)) !== bytes.readUInt32BE(at + 4))
+      throw broken(`entry ${span.from + BigInt(index)} fails its checksum`);
     at = from + length;
-    offsets.push(at);
+    offsets[index + 1] = at;
   }
   if (at !== bytes.length) throw broken(`${bytes.length - at} bytes follow the last entry`);
-  return new DecodedObject(bytes, expected.from, offsets);
+  return new DecodedObject(bytes, span.from, offsets);
 }
 
-/** A verified object. Its entries are handed out as copies, so that they can outlive its buffer. */
-export class DecodedObject {
-  readonly bytes: Buffer;
-  readonly #from: Position;
-  /** The offset of each entry, followed by the object's size. */
-  readonly #offsets: readonly number[];
+/**
+ * The entries of a verified object. They stay encoded, because a short entry takes ten times the memory once it is
+ * decoded. They are handed out as copies, so that they can outlive the object's buffer.
+ */
+export class DecodedObject implements Span, Iterable<Entry> {
+  readonly from: Position;
+  readonly to: Position;
+  readonly #bytes: Buffer;
+  /** The offset of each entry, followed by the end of the last one. */
+  readonly #offsets: Uint32Array;
 
-  constructor(bytes: Buffer, from: Position, offsets: readonly number[]) {
-    this.bytes = bytes;
-    this.#from = from;
+  constructor(bytes: Buffer, from: Position, offsets: Uint32Array) {
+    this.from = from;
+    this.to = from + BigInt(offsets.length - 1);
+    this.#bytes = bytes;
     this.#offsets = offsets;
   }
 
-  /** Copies the entries of a span within the object, as many as fit in `maxBytes` but at least one. */
-  copyEntries({ from, to }: Span, maxBytes: number = Number.POSITIVE_INFINITY): Entry[] {
-    const [first, limit] = [Number(from - this.#from), Number(to - this.#from)];
+  get count(): number {
+    return this.#offsets.length - 1;
+  }
+
+  get payloadBytes(): number {
+    return this.#offsetOf(this.count) - this.#offsetOf(0) - ENTRY_BYTES * this.count;
+  }
+
+  /** The entries that are also in this span. Nothing is copied. */
+  slice(span: Span): DecodedObject {
+    const from = smallest(largest(span.from, this.from), this.to);
+    const to = largest(smallest(span.to, this.to), from);
+    const offsets = this.#offsets.subarray(Number(from - this.from), Number(to - this.from) + 1);
+    return new DecodedObject(this.#bytes, from, offsets);
+  }
+
+  *[Symbol.iterator](): Iterator<Entry> {
+    for (let { from, to } = this; from < to; ) {
+      const entries = this.copyEntries({ from, to }, COPIED_BYTES);
+      yield* entries;
+      from += BigInt(entries.length);
+    }
+  }
+
+  /** Returns the first position at which both objects have an entry, but with different payloads. */
+  findDifference(other: DecodedObject): Position | undefined {
+    const [ours, theirs] = [this.slice(other), other.slice(this)];
+    for (let index = 0; index < ours.count; index += 1)
+      if (!ours.#payloadAt(index).equals(theirs.#payloadAt(index))) return ours.from + BigInt(index);
+    return undefined;
+  }
+
+  /** Copies the entries of a span within the object, as many as one read of `maxBytes` returns, but at least one. */
+  copyEntries({ from, to }: Span, maxBytes: number): Entry[] {
+    const first = Number(from - this.from);
+    const limit = Math.min(Number(to - this.from), first + LIMITS.batchEntries);
     const start = this.#offsetOf(first);
     let end = Math.min(first + 1, limit);
     while (end < limit && this.#offsetOf(end + 1) - start <= maxBytes) end += 1;
     const copy = Buffer.allocUnsafe(this.#offsetOf(end) - start);
-    copy.set(this.bytes.subarray(start, start + copy.length));
+    copy.set(this.#bytes.subarray(start, start + copy.length));
     const entries: Entry[] = [];
     for (let index = first, position = from; index < end; index += 1, position += 1n) {
       const at = this.#offsetOf(index) - start;
@@ -158,11 +222,24 @@ export class DecodedObject {
     return entries;
   }
 
+  #payloadAt(index: number): Buffer {
+    return this.#bytes.subarray(this.#offsetOf(index) + ENTRY_BYTES, this.#offsetOf(index + 1));
+  }
+
   #offsetOf(index: number): number {
     const offset = this.#offsets[index];
     if (offset === undefined) throw new RangeError(`the object has no entry ${index}`);
     return offset;
   }
+}
+
+/** The entries of consecutive parts. The result can be iterated more than once. */
+export function joinEntries(parts: readonly Iterable<Entry>[]): Iterable<Entry> {
+  return {
+    *[Symbol.iterator]() {
+      for (const part of parts) yield* part;
+    },
+  };
 }
 
 /**

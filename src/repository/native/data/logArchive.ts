@@ -6,6 +6,7 @@ import type { BackedUpLoglet } from '../../../core/evidence.ts';
 import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
 import type { Entry, Segment } from '../../../core/native/chain.ts';
 import { encloses } from '../../../core/native/merging.ts';
+import { type Budget, processBudget } from '../../../system/budget.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import { listed, NotReplaced, type Repository } from '../../repository.ts';
 import { listData } from '../catalogue/listData.ts';
@@ -16,6 +17,7 @@ import { groupStored, isCurrent, mergeSpans } from '../moments/stored.ts';
 import { encodeDocument } from '../snapshots/format.ts';
 import { compressObject } from './compression.ts';
 import {
+  buildDataObject,
   type DecodedObject,
   decodeDataObject,
   type EncodedObject,
@@ -59,6 +61,7 @@ const CACHED_MANIFESTS = 8;
 
 interface ArchiveDeps extends Pick<LogArchive, 'repository' | 'clusterId'> {
   readonly objectBytes?: number;
+  readonly budget?: Budget;
   /** Whether to compress new objects. Default: true. */
   readonly compression?: boolean | undefined;
 }
@@ -74,6 +77,8 @@ export class LogArchive {
   readonly clusterId: ClusterId;
   /** The target size of an object. An object ends after the entry that reaches this size. */
   readonly objectBytes: number;
+  /** The callers take their memory from it, because only they know how long they hold an object. */
+  readonly budget: Budget;
   readonly #objects = new Recent<string, DecodedObject>(CACHED_OBJECTS);
   readonly #manifests = new Recent<string, DataManifest>(CACHED_MANIFESTS);
   readonly #others = new Map<ClusterId, LogArchive>();
@@ -83,19 +88,21 @@ export class LogArchive {
     this.repository = deps.repository;
     this.clusterId = deps.clusterId;
     this.objectBytes = deps.objectBytes ?? OBJECT_BYTES;
+    this.budget = deps.budget ?? processBudget;
     this.#compression = deps.compression ?? true;
   }
 
   /** Returns an archive with the same settings and an empty cache, on another view of the same repository. */
   withRepository(repository: Repository): LogArchive {
-    const { clusterId, objectBytes } = this;
-    return new LogArchive({ repository, clusterId, objectBytes, compression: this.#compression });
+    const { clusterId, objectBytes, budget } = this;
+    return new LogArchive({ repository, clusterId, objectBytes, budget, compression: this.#compression });
   }
 
   /** Returns the archive of any cluster in the same view of the repository. */
   withCluster(clusterId: ClusterId): LogArchive {
     if (clusterId === this.clusterId) return this;
-    const other = this.#others.get(clusterId) ?? new LogArchive({ repository: this.repository, clusterId });
+    const { repository, budget } = this;
+    const other = this.#others.get(clusterId) ?? new LogArchive({ repository, clusterId, budget });
     this.#others.set(clusterId, other);
     return other;
   }
@@ -168,14 +175,14 @@ export class LogArchive {
     enclosed: readonly DataObject[],
   ): Promise<DataObject[]> {
     const decoded = await ignorePortError(
-      () => this.#download(logId, logletId, outer),
+      () => this.downloadObject(logId, logletId, outer),
       'corrupt',
       'notFound',
     );
     if (decoded === undefined) return [];
     const held: DataObject[] = [];
     for (const one of enclosed)
-      if (await encodeAs(this, { logId, logletId }, one, decoded.copyEntries(one))) held.push(one);
+      if (await encodeAs(this, { logId, logletId }, one, decoded.slice(one))) held.push(one);
     return held;
   }
 
@@ -197,9 +204,11 @@ export class LogArchive {
   }
 
   /** Stores consecutive entries as one object, and resolves once it is durable. */
-  async putObject(logId: LogId, logletId: LogletId, entries: readonly Entry[]): Promise<DataObject> {
-    const head = { clusterId: this.clusterId, logId, logletId, ...spanOf(entries) };
-    return await this.putEncoded({ ...head, bytes: encodeDataObject(head, entries) });
+  async putObject(logId: LogId, logletId: LogletId, entries: Iterable<Entry>): Promise<DataObject> {
+    const [first] = entries;
+    if (first === undefined) throw new Error('a data object must have at least one entry');
+    const head = { clusterId: this.clusterId, logId, logletId, from: first.position };
+    return await this.putEncoded(buildDataObject(head, entries).finish());
   }
 
   /** If the object's name belongs to a damaged one that cannot be overwritten, the entries get another name. */
@@ -215,9 +224,7 @@ export class LogArchive {
     );
     if (isStored) return object;
     // An inherited object has the head of its author, which a reader accepts only under the inherited name.
-    const entries = decodeDataObject(bytes, { ...encoded, ...readAuthor(bytes), ...object }).copyEntries(
-      object,
-    );
+    const entries = decodeDataObject(bytes, { ...encoded, ...readAuthor(bytes), ...object });
     const own = encodeDataObject({ clusterId: this.clusterId, logId, logletId, from }, entries);
     return await this.putEncoded({ ...encoded, bytes: padHead(own, bytes.length - own.length + 1) });
   }
@@ -228,8 +235,9 @@ export class LogArchive {
   }
 
   /** Reads and fully verifies an object. Throws `corrupt` if it does not match its key, and `notFound` if it is gone. */
-  async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
-    return (await this.#load({ logId, logletId }, object)).copyEntries(object);
+  async readObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
+    const key = objectKey(this.clusterId, logId, logletId, object);
+    return await this.#objects.get(key, () => this.downloadObject(logId, logletId, object));
   }
 
   /** Like `readObject`, but returns only the first entries of a span, as many as fit in `maxBytes`. */
@@ -239,30 +247,18 @@ export class LogArchive {
     object: DataObject,
     wanted: Span & { readonly maxBytes: number },
   ): Promise<readonly Entry[]> {
-    return (await this.#load({ logId, logletId }, object)).copyEntries(wanted, wanted.maxBytes);
-  }
-
-  /** Like `readObject`, but only leaves the object in the cache. */
-  async verifyObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<void> {
-    await this.#load({ logId, logletId }, object);
-  }
-
-  /** Like `readObject`, but downloads this very object, even if it is cached. */
-  async downloadObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<readonly Entry[]> {
-    return (await this.#download(logId, logletId, object)).copyEntries(object);
+    return (await this.readObject(logId, logletId, object)).copyEntries(wanted, wanted.maxBytes);
   }
 
   /** Downloads an object, even if it is cached, and reports whether it exists and matches its key. */
   async isIntact(logId: LogId, logletId: LogletId, object: DataObject): Promise<boolean> {
-    return !isPortError(await attempt(() => this.#download(logId, logletId, object), 'corrupt', 'notFound'));
+    return !isPortError(
+      await attempt(() => this.downloadObject(logId, logletId, object), 'corrupt', 'notFound'),
+    );
   }
 
-  #load({ logId, logletId }: LogletRef, object: DataObject): Promise<DecodedObject> {
-    const key = objectKey(this.clusterId, logId, logletId, object);
-    return this.#objects.get(key, () => this.#download(logId, logletId, object));
-  }
-
-  async #download(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
+  /** Like `readObject`, but downloads this very object, even if it is cached. */
+  async downloadObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
     const key = objectKey(this.clusterId, logId, logletId, object);
     try {
       const stored = await this.repository.get(key);
@@ -374,12 +370,6 @@ export class LogArchive {
       if (tries === TRIES) throw outcome;
     }
   }
-}
-
-function spanOf(entries: readonly Entry[]): Span {
-  const first = entries[0];
-  if (first === undefined) throw new Error('a data object must have at least one entry');
-  return { from: first.position, to: first.position + BigInt(entries.length) };
 }
 
 function gone(key: string): PortError {

@@ -43,7 +43,7 @@ export async function mergeObjects(
       const key = objectKey(clusterId, logId, logletId, object);
       return entries.failure === 'corrupt' ? { outcome: 'damaged', key, problem: entries.detail } : OVERTAKEN;
     }
-    for (const entry of entries) if (entry.position >= next && entry.position < to) builder.add(entry);
+    for (const entry of entries.slice({ from: next, to })) builder.add(entry);
     next = object.to;
   }
   const object = await archive.putEncoded(builder.finish());

@@ -37,7 +37,7 @@ export async function encodeAs(
   { repository, clusterId }: ArchiveLocation,
   { logId, logletId }: LogletRef,
   object: DataObject,
-  entries: readonly Entry[],
+  entries: Iterable<Entry>,
 ): Promise<Buffer | undefined> {
   const own = { clusterId, logId, logletId };
   const author = (await listHolders(repository, own, object)).at(-1) ?? own;

@@ -1,9 +1,8 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { coverageOf, spanAt } from '../../../core/archive.ts';
-import { smallest } from '../../../core/compare.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
-import type { Entry } from '../../../core/native/chain.ts';
 import type { LogletLocation } from '../../../core/native/inheritance.ts';
+import { type DecodedObject, joinEntries } from '../data/dataObject.ts';
 import { locateObject } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { encodeAs, listHolders } from '../inheritance/author.ts';
@@ -30,7 +29,7 @@ export class Assembler {
   }
 
   /** Throws `notFound` if other objects no longer reproduce this one. */
-  async assemble(loglet: LogletLocation, object: DataObject): Promise<readonly Entry[]> {
+  async assemble(loglet: LogletLocation, object: DataObject): Promise<DecodedObject[]> {
     const entries = await this.#find(loglet, object);
     if (entries !== undefined) return entries;
     throw new PortError('notFound', {
@@ -39,36 +38,36 @@ export class Assembler {
     });
   }
 
-  async #find(loglet: LogletLocation, object: DataObject): Promise<readonly Entry[] | undefined> {
+  async #find(loglet: LogletLocation, object: DataObject): Promise<DecodedObject[] | undefined> {
     const entries = await this.#collect(loglet, object);
     const location = this.#archive.withCluster(loglet.clusterId);
-    const isSame = entries !== undefined && (await encodeAs(location, loglet, object, entries)) !== undefined;
+    const isSame =
+      entries !== undefined && (await encodeAs(location, loglet, object, joinEntries(entries))) !== undefined;
     this.#outcomes.set(object.sha256, isSame);
     return isSame ? entries : undefined;
   }
 
   /** The objects that overlap an inherited one are not inherited with it, so the earlier clusters are searched too. */
-  async #collect(loglet: LogletLocation, object: DataObject): Promise<Entry[] | undefined> {
+  async #collect(loglet: LogletLocation, object: DataObject): Promise<DecodedObject[] | undefined> {
     const untried = new Map<DataObject, LogletLocation>();
     for (const holder of await listHolders(this.#archive.repository, loglet, object))
       for (const other of await this.#list(holder, object))
         if (other.sha256 !== object.sha256) untried.set(other, holder);
     if (coverageOf([...untried.keys()], object).gaps.length > 0) return undefined;
 
-    const parts: (readonly Entry[])[] = [];
+    const parts: DecodedObject[] = [];
     for (let { from } = object; from < object.to; ) {
       const [other] = coverageOf([...untried.keys()], spanAt(from)).used;
       const holder = other && untried.get(other);
       if (other === undefined || holder === undefined) return undefined;
       untried.delete(other);
-      const wanted = { from, to: smallest(other.to, object.to), maxBytes: Infinity };
       const read = () =>
-        this.#archive.withCluster(holder.clusterId).readChunk(holder.logId, holder.logletId, other, wanted);
+        this.#archive.withCluster(holder.clusterId).readObject(holder.logId, holder.logletId, other);
       const entries = await ignorePortError(read, 'corrupt', 'notFound');
       if (entries === undefined) continue;
-      parts.push(entries);
-      from = wanted.to;
+      parts.push(entries.slice({ from, to: object.to }));
+      from = other.to;
     }
-    return parts.flat();
+    return parts;
   }
 }

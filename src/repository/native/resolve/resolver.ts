@@ -5,11 +5,11 @@ import { attempt, ignorePortError, isPortError, type PortError } from '../../../
 import type { LogletId } from '../../../core/ids.ts';
 import type { Entry } from '../../../core/native/chain.ts';
 import type { LogletLocation } from '../../../core/native/inheritance.ts';
-import { MIB } from '../../../core/quantities.ts';
-import { Semaphore, TaskPool } from '../../../system/concurrency.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { toMissing, toSentence } from '../../checks/problem.ts';
+import { type DecodedObject, joinEntries, weighObject } from '../data/dataObject.ts';
 import type { ManifestRef } from '../data/format.ts';
 import { locateObject } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
@@ -44,8 +44,8 @@ export interface ResolverOptions {
 const INTACT: Resolution = { pieces: [], holes: [], lost: [] };
 /** After each listing, `check` reads at most this many manifests that show no sign of a problem. */
 const MANIFESTS_PER_LISTING = 64;
-/** The size of the objects that all calls of `verify` have in memory at once, and their number in one call. */
-const DOWNLOADS = { bytes: 32 * MIB, count: 32 };
+/** One need must not take all connections to the repository. */
+export const OBJECTS_AT_A_TIME = 32;
 
 /**
  * Says where the entries of one cluster's backups can be read (protocol §9). A restore reads the pieces that it
@@ -64,7 +64,6 @@ export class Resolver {
   readonly damage: Map<string, string> = new Map();
   readonly #options: ResolverOptions;
   readonly #assembler: Assembler;
-  readonly #downloads = new Semaphore(DOWNLOADS.bytes);
   readonly #unreadable = new Map<string, ObjectProblem>();
   readonly #manifests = new Map<string, readonly DataObject[]>();
   readonly #logs = new Recent<string, DataIndex>(Infinity);
@@ -152,18 +151,21 @@ export class Resolver {
   }
 
   /** Returns the entries of a piece of this need. If they cannot be read anywhere, it throws the piece's error. */
-  async read(need: Need, piece: Piece): Promise<readonly Entry[]> {
-    const entries = await this.#tryToRead(piece, (holder) =>
-      holder.readObject(piece.holder.logId, piece.holder.logletId, piece.object),
+  async read(need: Need, piece: Piece): Promise<Iterable<Entry>> {
+    const { holder, object } = piece;
+    const entries = await this.#tryToRead(piece, async (archive) =>
+      piece.isAssembled
+        ? await this.#assembler.assemble(holder, object)
+        : [await archive.readObject(holder.logId, holder.logletId, object)],
     );
-    if (!isPortError(entries)) return entries.filter(({ position }) => holds([piece], position));
+    if (!isPortError(entries)) return joinEntries(entries.map((part) => part.slice(piece)));
     const { pieces, holes } = await this.resolve({ ...need, from: piece.from, to: piece.to });
     if (holes.length > 0) throw entries;
-    return (await TaskPool.each(pieces, 1, (other) => this.read(need, other))).flat();
+    return joinEntries(await TaskPool.each(pieces, 1, (other) => this.read(need, other)));
   }
 
   /** Returns all entries of a lost object of this need, or `undefined` unless other objects have them. */
-  async recover(need: Need, object: DataObject): Promise<readonly Entry[] | undefined> {
+  async recover(need: Need, object: DataObject): Promise<Iterable<Entry> | undefined> {
     const holder = this.#locate(need);
     const { from, to } = object;
     const piece = { from, to, holder, object, key: locateObject(holder, object), isAssembled: true } as const;
@@ -174,17 +176,17 @@ export class Resolver {
   async verify(
     need: Need,
     isSelected: (piece: Piece) => boolean = () => true,
-    onRead?: (piece: Piece, entries: readonly Entry[]) => void,
+    onRead?: (piece: Piece, entries: DecodedObject) => void,
   ): Promise<Resolution> {
     let resolution = await this.resolve(need);
     const settled = new Set(resolution.pieces.filter((piece) => !isSelected(piece)).map(({ key }) => key));
     for (;;) {
       const unread = resolution.pieces.filter(({ key, isAssembled }) => !isAssembled && !settled.has(key));
-      const results = await TaskPool.each(unread, DOWNLOADS.count, async (piece) => {
+      const results = await TaskPool.each(unread, OBJECTS_AT_A_TIME, async (piece) => {
         const { holder, object } = piece;
         const download = () =>
           this.#tryToRead(piece, (archive) => archive.downloadObject(holder.logId, holder.logletId, object));
-        const entries = await this.#downloads.take(download, object.sizeBytes);
+        const entries = await this.archive.budget.take(weighObject(object), download);
         if (isPortError(entries)) return false;
         settled.add(piece.key);
         onRead?.(piece, entries);
@@ -195,15 +197,12 @@ export class Resolver {
     }
   }
 
-  async #tryToRead(
-    { holder, object, key, isAssembled }: Piece,
-    read: (holder: LogArchive) => Promise<readonly Entry[]>,
-  ): Promise<readonly Entry[] | PortError> {
+  async #tryToRead<T>(
+    { holder, key, isAssembled }: Piece,
+    read: (holder: LogArchive) => Promise<T>,
+  ): Promise<T | PortError> {
     const entries = await attempt(
-      () =>
-        isAssembled
-          ? this.#assembler.assemble(holder, object)
-          : read(this.archive.withCluster(holder.clusterId)),
+      () => read(this.archive.withCluster(holder.clusterId)),
       'corrupt',
       'notFound',
     );

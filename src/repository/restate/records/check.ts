@@ -1,7 +1,7 @@
 import { smallest } from '../../../core/compare.ts';
 import type { History, LogExtent } from '../../../core/restate/restore/history.ts';
+import { processBudget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/largeObjects.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';
@@ -111,7 +111,7 @@ export class ArchiveCheck {
     this.#chunks = bases.length === 0 ? new Set() : await this.#bases.storedChunks();
     const checked = await TaskPool.each(await archive.listNumbers(), PARALLEL_REQUESTS, async (number) => {
       // The summary downloads batches, which may hold large records.
-      const { history, ...loaded } = await withRoomFor(Infinity, () =>
+      const { history, ...loaded } = await processBudget.takeForObject(Infinity, () =>
         loadHistory(archive.repository, archive.keys(number), 'summary'),
       );
       const found = history && (await this.#checkHistory({ ...loaded, history }, bases));

@@ -6,8 +6,8 @@ import {
   mergeProgress,
   type Progress,
 } from '../../../core/restate/restore/history.ts';
+import { processBudget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/largeObjects.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { DecodeFacts } from './factIndex.ts';
 import { encodeBatch, encodeCheckpoint, encodeChunk, readCheckpoint } from './format.ts';
@@ -108,7 +108,7 @@ export class HistoryWriter {
     });
     const { number: _number, start: _start, ...stored } = history;
     const size = sumBy(runs, (run) => run.bytes.length);
-    const { stored: bytes, packed } = await withRoomFor(size, async () => {
+    const { stored: bytes, packed } = await processBudget.takeForObject(size, async () => {
       const batch = await encodeBatch(key, { runs, progress: stored });
       await this.#repository.putIfAbsent(key, batch.stored);
       return batch;
@@ -219,7 +219,7 @@ export class HistoryWriter {
   async #writeChunk(runs: readonly PackedRun[], decode: DecodeFacts | undefined): Promise<void> {
     const key = this.#keys.chunk(runs[0]?.logId ?? 0, joinSpans(runs));
     const size = sumBy(runs, ({ content }) => content.length);
-    await withRoomFor(size, async () =>
+    await processBudget.takeForObject(size, async () =>
       this.#repository.putIfAbsent(key, await encodeChunk(key, runs, decode)),
     );
   }

@@ -1,8 +1,8 @@
 import { toBuffer } from '../../../core/codec/common.ts';
 import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
 import { findExtent } from '../../../core/restate/restore/history.ts';
+import { processBudget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { withRoomFor } from '../../../system/largeObjects.ts';
 import { Bases } from '../bases/bases.ts';
 import type { BaseLog } from '../bases/format.ts';
 import type { HistoryReader } from './historyReader.ts';
@@ -118,7 +118,7 @@ export class RangeStarts {
     if (base.begunAt !== undefined && !isPoint(base)) return base.moment;
     const known = this.#known.get(base);
     if (known?.history === this.#history) return known.from;
-    const from = await withRoomFor(Infinity, () => this.#read(base));
+    const from = await processBudget.takeForObject(Infinity, () => this.#read(base));
     // The history may be readable again at the next check.
     if (this.#reader !== undefined) this.#known.set(base, { history: this.#history, from });
     return from;

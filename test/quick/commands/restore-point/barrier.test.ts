@@ -5,6 +5,7 @@ import { type LogId, type LogletId, logId, type Position } from '../../../../src
 import { pauseLogs } from '../../../../src/engines/native/backup/moment.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import type { VirtualLog } from '../../../../src/log/client/virtualLog.ts';
+import { Budget } from '../../../../src/system/budget.ts';
 import { uncaused } from '../../../support/causes.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around } from '../../../support/faults.ts';
@@ -17,6 +18,7 @@ function operatorOf(world: TestCluster, logServers: Cluster['logServers'] = worl
   return {
     clusterId: CLUSTER_ID,
     name: 'test',
+    budget: new Budget(),
     clock,
     random,
     reporter,

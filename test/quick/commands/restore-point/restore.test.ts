@@ -16,6 +16,7 @@ import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts
 import type { Repository } from '../../../../src/repository/repository.ts';
 import type { NativePoint } from '../../../../src/repository/restorePoint.ts';
 import { type CreatedPoint, RestorePoints } from '../../../../src/repository/restorePoints.ts';
+import { Budget } from '../../../../src/system/budget.ts';
 import { payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { Killed, Life } from '../../../support/faults.ts';
 import { memoryJournal } from '../../../support/memoryJournal.ts';
@@ -36,6 +37,7 @@ function seen(world: TestCluster, change: Change = same) {
   const cluster: Cluster = {
     clusterId,
     name: 'test',
+    budget: new Budget(),
     clock,
     random,
     reporter,

@@ -19,7 +19,7 @@ async function loseAfterPoint(lost: RegExp) {
   const [{ logId, segments }] = point.logs;
   const [first] = await archive.objects(logId, segments[0].logletId);
   const entries = await archive.readObject(logId, segments[0].logletId, first);
-  await archive.putObject(logId, segments[0].logletId, entries.slice(1));
+  await archive.putObject(logId, segments[0].logletId, [...entries].slice(1));
   const keys = (await toArray(repository.list(''))).filter((key) => lost.test(key));
   expect(keys).not.toEqual([]);
   for (const key of keys) await repository.delete(key);

@@ -79,7 +79,7 @@ describe.each(['moment', 'point'])('the restore of a %s', (kind) => {
     await site.log().trim(1n);
     await takeCut(site);
     const { archive, logletId, object, key } = await findFirstObject(site);
-    await archive.putObject(LOG, logletId, (await archive.readObject(LOG, logletId, object)).slice(1));
+    await archive.putObject(LOG, logletId, [...(await archive.readObject(LOG, logletId, object))].slice(1));
     await site.rot(key);
     return site;
   }

@@ -66,7 +66,7 @@ async function storeOverlap({ world, site }: History): Promise<void> {
     const [first, second] = objects.slice(-2);
     if (second === undefined || first.to !== second.from) continue;
     const entries = await Promise.all([first, second].map((one) => archive.readObject(logId, logletId, one)));
-    await archive.putObject(logId, logletId, entries.flat().slice(1));
+    await archive.putObject(logId, logletId, entries.flatMap((one) => [...one]).slice(1));
   }
 }
 

@@ -19,6 +19,7 @@ import { objectKey } from '../../../../src/repository/native/data/format.ts';
 import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { Snapshots } from '../../../../src/repository/native/snapshots/snapshots.ts';
 import type { Repository } from '../../../../src/repository/repository.ts';
+import { Budget } from '../../../../src/system/budget.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { CLUSTER_ID, LOG, payloads, seenThrough, TestCluster, texts } from '../../../support/cluster.ts';
 import { around, Killed, Life } from '../../../support/faults.ts';
@@ -41,6 +42,7 @@ function seen(world: TestCluster, change: <T extends object>(port: T) => T = (po
   const cluster: Cluster = {
     clusterId: CLUSTER_ID,
     name: 'test',
+    budget: new Budget(),
     logServers: new Map([...world.servers].map(([id, server]) => [id, change(server)])),
     locations: new Map([...world.servers.keys()].map((id) => [id, 'r1/z1'])),
     metaStore: change(world.metaStore),
@@ -416,7 +418,7 @@ test('verifies an object before using it in a restore, even if it was added afte
       scene.deps.archive.readObject(LOG, logletId, one),
     ),
   );
-  const larger = await scene.deps.archive.putObject(LOG, logletId, entries.flat());
+  const larger = await scene.deps.archive.putObject(LOG, logletId, entries.flatMap((one) => [...one]));
   const { repository } = scene.world;
   const key = objectKey(CLUSTER_ID, LOG, logletId, larger);
   const sound = (await repository.get(key)) ?? new Uint8Array();

@@ -1,12 +1,13 @@
 import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { eachLog, Room } from '../../../../src/engines/native/manyLogs.ts';
+import { eachLog } from '../../../src/engines/native/manyLogs.ts';
+import { Budget } from '../../../src/system/budget.ts';
 
 const MIB = 2 ** 20;
 
 /** Returns the most bytes that were held at once, and the most tasks that ran at once. */
 async function readOneEntryEach(entryBytes) {
-  const room = new Room();
+  const budget = new Budget();
   const seen = { bytes: 0, tasks: 0, mostBytes: 0, mostTasks: 0 };
   async function* read() {
     seen.bytes += entryBytes;
@@ -14,7 +15,7 @@ async function readOneEntryEach(entryBytes) {
     yield [{ payload: { length: entryBytes } }];
   }
   await eachLog(Array(100).fill(0), () =>
-    room.takeForReading(1n, read(), async () => {
+    budget.takeForReading(1n, read(), async () => {
       seen.mostTasks = Math.max(seen.mostTasks, ++seen.tasks);
       await setImmediate();
       seen.tasks -= 1;

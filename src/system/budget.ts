@@ -1,0 +1,87 @@
+import { sumBy } from '../core/compare.ts';
+import type { Entry } from '../core/native/chain.ts';
+import { MIB } from '../core/quantities.ts';
+import { Semaphore } from './concurrency.ts';
+
+/**
+ * The shares of the usual limit of 1,024 open files. The rest is left for the MetaStore, the state directory and Node.
+ * A socket stays open between requests, so these are fixed shares and not one pool.
+ */
+export const OPEN_FILES = { directories: 64, bucket: 128, logServers: 384 } as const;
+const SOCKETS_PER_SERVER = { least: 4, most: 32 };
+
+/** The number of connections to each LogServer of a cluster of this size. */
+export function shareSockets(servers: number): number {
+  const { least, most } = SOCKETS_PER_SERVER;
+  return Math.max(least, Math.min(most, Math.floor(OPEN_FILES.logServers / servers)));
+}
+
+/** A task holds about this much of a long log or a large file at a time. */
+export const TASK_BYTES: number = 20 * MIB;
+/** A command needs several times as much, for the copies in transit and for garbage that is not collected yet. */
+const MEMORY_BYTES = 3 * TASK_BYTES;
+/** A record of Restate can be larger than the whole budget. */
+const LARGE_OBJECT_BYTES = 16 * MIB;
+
+/** The memory of an entry besides its payload: the object, its position, its checksum and the view of its bytes. */
+export const ENTRY_OVERHEAD_BYTES = 200;
+
+export function weighEntry({ payload }: Entry): number {
+  return ENTRY_OVERHEAD_BYTES + payload.length;
+}
+
+/**
+ * Limits the memory and the open files of all concurrent work of a command. Tasks are served in order. A task that
+ * holds memory must not ask for more, because it could wait for itself.
+ */
+export class Budget {
+  readonly #bytes = new Semaphore(MEMORY_BYTES);
+  readonly #files = new Semaphore(OPEN_FILES.directories);
+  /** The reads whose entries are not counted yet. Each may return one entry of the greatest size. */
+  readonly #firstReads = new Semaphore(8);
+
+  /** Runs a task that works through this many bytes, and holds at most `TASK_BYTES` of them at a time. */
+  take<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+    return bytes === 0 ? work() : this.#bytes.take(work, Math.min(bytes, TASK_BYTES));
+  }
+
+  /** Runs a task that holds several copies of an object of at most `size` bytes. Large objects take turns. */
+  takeForObject<T>(size: number, work: () => Promise<T>): Promise<T> {
+    return size < LARGE_OBJECT_BYTES ? work() : this.#bytes.take(work, MEMORY_BYTES - TASK_BYTES);
+  }
+
+  /**
+   * Runs a task on entries whose size shows only when they are read. It counts as large if its first read has not
+   * returned all `count` entries.
+   */
+  async takeForReading<Rest, T>(
+    count: bigint,
+    chunks: AsyncGenerator<readonly Entry[], Rest>,
+    work: (chunks: AsyncGenerator<readonly Entry[], Rest>) => Promise<T>,
+  ): Promise<T> {
+    const { unused, leave } = await this.#firstReads.take(async () => {
+      const first = await chunks.next();
+      const entries = first.done ? [] : first.value;
+      const isLarge = !first.done && entries.length < count;
+      const bytes = isLarge ? TASK_BYTES : sumBy(entries, weighEntry);
+      return { unused: [first], leave: await this.#bytes.enter(bytes) };
+    });
+    async function* all(): AsyncGenerator<readonly Entry[], Rest> {
+      // The first chunk leaves the list, so that it is not retained until the task ends.
+      for (let first = unused.pop(); first !== undefined; first = unused.pop()) {
+        if (first.done) return first.value;
+        yield first.value;
+      }
+      return yield* chunks;
+    }
+    return await work(all()).finally(leave);
+  }
+
+  /** Runs a task that has one file open at a time. It must not wait for any other part of the budget. */
+  takeFile<T>(work: () => Promise<T>): Promise<T> {
+    return this.#files.take(work);
+  }
+}
+
+/** A process runs one command. Only a simulation, which has many processes in one, needs further budgets. */
+export const processBudget: Budget = new Budget();
