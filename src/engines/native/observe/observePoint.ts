@@ -101,13 +101,13 @@ export async function heldLog(resolver: Resolver, log: LogOfCut): Promise<HeldLo
   const problems = resolved.flatMap(({ holes }) => holes.map((hole) => describeHole(logId, hole)));
   const [objects, bytes] = [pieces.length, sumBy(pieces, ({ object }) => object.sizeBytes)];
 
-  const stored = await toArray(resolver.archive.names(logId));
-  const there = objectsIn(stored);
-  const heldTo = there.map(({ to }) => to).reduce(largest, end);
   const ends = new Map(segments.map(({ logletId, to }) => [logletId, to]));
-  const isOverlapped = stored.some(
-    (named) => named.kind === 'object' && named.object.to > (ends.get(named.logletId) ?? log.from),
-  );
+  let [heldTo, isOverlapped] = [end, false];
+  for await (const named of resolver.archive.names(logId)) {
+    if (named.kind !== 'object') continue;
+    heldTo = largest(heldTo, named.object.to);
+    isOverlapped ||= named.object.to > (ends.get(named.logletId) ?? log.from);
+  }
   return { log, objects, bytes, problems, heldTo, isOverlapped };
 }
 

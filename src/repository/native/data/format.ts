@@ -46,8 +46,9 @@ export const objectsPrefix = (cluster: ClusterId, log: LogId, loglet: LogletId) 
 
 export function objectKey(cluster: ClusterId, log: LogId, loglet: LogletId, object: DataObject): string {
   const { from, to, sizeBytes, sha256 } = object;
-  const name = `${spanName({ from, to })}-${padded(sizeBytes, SIZE_DIGITS)}-${sha256}`;
-  return `${objectsPrefix(cluster, log, loglet)}${name}.entries`;
+  const start = objectsPrefix(cluster, log, loglet) + spanName({ from, to });
+  // A string that is built by concatenation retains all of its pieces, and a command may hold a key for every object.
+  return [start, padded(sizeBytes, SIZE_DIGITS), `${sha256}.entries`].join('-');
 }
 
 export function locateObject({ clusterId, logId, logletId }: LogletLocation, object: DataObject): string {

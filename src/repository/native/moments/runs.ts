@@ -1,9 +1,10 @@
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { type Span, without } from '../../../core/archive.ts';
 import { ascending, grouped, sumBy } from '../../../core/compare.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { Entry } from '../../../core/native/chain.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { entryBytes } from '../data/dataObject.ts';
+import { DataObjectBuilder, type EncodedObject, entryBytes } from '../data/dataObject.ts';
 import { objectOfKey, objectsPrefix, objectsStartingIn, SET_ASIDE } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import type { Run } from './format.ts';
@@ -55,8 +56,9 @@ export async function storeRuns(
       (await listSinceBookmark(archive, first, bookmarks)) ??
       (await listLoglet(archive, first, ({ to }) => to <= first.from));
     const current = own.filter((run) => (run.setAside ?? 0) === setAside);
-    for (const entries of splitIntoObjects(missingEntries(current, objects), archive.objectBytes))
-      await archive.putObject(logId, logletId, entries);
+    const loglet = { clusterId: archive.clusterId, logId, logletId };
+    for (const object of splitIntoObjects(missingEntries(current, objects), loglet, archive.objectBytes))
+      await archive.putEncoded(object);
     const { from } = objects.findLast((object) => object.from <= first.from) ?? first;
     if (setAside === 0) bookmarks.set(logId, { logletId, from });
     else bookmarks.delete(logId);
@@ -89,17 +91,21 @@ function* missingEntries(runs: readonly Run[], stored: readonly Span[]): Iterabl
   }
 }
 
-function* splitIntoObjects(entries: Iterable<Entry>, objectBytes: number): Iterable<Entry[]> {
-  let object: Entry[] = [];
-  let bytes = 0;
+function* splitIntoObjects(
+  entries: Iterable<Entry>,
+  loglet: LogletLocation,
+  objectBytes: number,
+): Iterable<EncodedObject> {
+  let builder: DataObjectBuilder | undefined;
+  let next = 0n;
   for (const entry of entries) {
-    const last = object.at(-1);
-    if (last !== undefined && (bytes >= objectBytes || entry.position !== last.position + 1n)) {
-      yield object;
-      [object, bytes] = [[], 0];
+    if (builder !== undefined && (builder.entryBytes >= objectBytes || entry.position !== next)) {
+      yield builder.finish();
+      builder = undefined;
     }
-    object.push(entry);
-    bytes += entryBytes(entry);
+    builder ??= new DataObjectBuilder({ ...loglet, from: entry.position }, entryBytes(entry));
+    builder.add(entry);
+    next = entry.position + 1n;
   }
-  if (object.length > 0) yield object;
+  if (builder !== undefined) yield builder.finish();
 }
