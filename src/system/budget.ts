@@ -18,8 +18,22 @@ export function shareSockets(servers: number): number {
 
 /** A task holds about this much of a long log or a large file at a time. */
 export const TASK_BYTES: number = 20 * MIB;
-/** A command needs several times as much, for the copies in transit and for garbage that is not collected yet. */
-const MEMORY_BYTES = 3 * TASK_BYTES;
+/** Such a task can take hours. One more would fill the memory, and delay every short task for that long. */
+const LONG_TASKS = 3;
+
+/**
+ * The shares of a command's 500 MB. The rest is left for Node, for the names of objects, and for garbage that is not
+ * collected yet.
+ */
+export const MEMORY_BYTES: Readonly<Record<'tasks' | 'toServers' | 'toRepository' | 'readByPlan', number>> = {
+  tasks: (LONG_TASKS + 1) * TASK_BYTES,
+  /** The entries that are under way to servers. */
+  toServers: 24 * MIB,
+  /** The objects that a backup is uploading. Each is also held in its compressed and its encrypted form. */
+  toRepository: 36 * MIB,
+  /** The objects that the plan of a restore has read, and keeps so that the apply need not download them again. */
+  readByPlan: 64 * MIB,
+};
 /** A record of Restate can be larger than the whole budget. */
 const LARGE_OBJECT_BYTES = 16 * MIB;
 
@@ -35,19 +49,31 @@ export function weighEntry({ payload }: Entry): number {
  * holds memory must not ask for more, because it could wait for itself.
  */
 export class Budget {
-  readonly #bytes = new Semaphore(MEMORY_BYTES);
+  readonly #bytes: Semaphore;
+  readonly #longTasks = new Semaphore(LONG_TASKS);
+  readonly #uploads = new Semaphore(MEMORY_BYTES.toRepository);
   readonly #files = new Semaphore(OPEN_FILES.directories);
   /** The reads whose entries are not counted yet. Each may return one entry of the greatest size. */
   readonly #firstReads = new Semaphore(8);
 
-  /** Runs a task that works through this many bytes, and holds at most `TASK_BYTES` of them at a time. */
+  constructor(bytes: number = MEMORY_BYTES.tasks) {
+    this.#bytes = new Semaphore(bytes);
+  }
+
+  /** Runs a short task that holds this many bytes. It counts as `TASK_BYTES` at most, so no long task delays it. */
   take<T>(bytes: number, work: () => Promise<T>): Promise<T> {
     return bytes === 0 ? work() : this.#bytes.take(work, Math.min(bytes, TASK_BYTES));
   }
 
+  /** Runs a task that works through this many bytes, and holds at most `TASK_BYTES` of them at a time. */
+  takeForCopy<T>(bytes: number, work: () => Promise<T>): Promise<T> {
+    const run = (): Promise<T> => this.take(bytes, work);
+    return bytes < TASK_BYTES ? run() : this.#longTasks.take(run);
+  }
+
   /** Runs a task that holds several copies of an object of at most `size` bytes. Large objects take turns. */
   takeForObject<T>(size: number, work: () => Promise<T>): Promise<T> {
-    return size < LARGE_OBJECT_BYTES ? work() : this.#bytes.take(work, MEMORY_BYTES - TASK_BYTES);
+    return size < LARGE_OBJECT_BYTES ? work() : this.#bytes.take(work, LONG_TASKS * TASK_BYTES);
   }
 
   /**
@@ -59,12 +85,16 @@ export class Budget {
     chunks: AsyncGenerator<readonly Entry[], Rest>,
     work: (chunks: AsyncGenerator<readonly Entry[], Rest>) => Promise<T>,
   ): Promise<T> {
-    const { unused, leave } = await this.#firstReads.take(async () => {
-      const first = await chunks.next();
-      const entries = first.done ? [] : first.value;
-      const isLarge = !first.done && entries.length < count;
-      const bytes = isLarge ? TASK_BYTES : sumBy(entries, weighEntry);
-      return { unused: [first], leave: await this.#bytes.enter(bytes) };
+    const endFirstRead = await this.#firstReads.enter(1);
+    const unused = [
+      await chunks.next().catch((error: unknown) => {
+        endFirstRead();
+        throw error;
+      }),
+    ];
+    const bytes = sumBy(unused, (first) => {
+      if (first.done) return 0;
+      return first.value.length < count ? TASK_BYTES : sumBy(first.value, weighEntry);
     });
     async function* all(): AsyncGenerator<readonly Entry[], Rest> {
       // The first chunk leaves the list, so that it is not retained until the task ends.
@@ -74,7 +104,15 @@ export class Budget {
       }
       return yield* chunks;
     }
-    return await work(all()).finally(leave);
+    return await this.takeForCopy(bytes, () => {
+      endFirstRead();
+      return work(all());
+    });
+  }
+
+  /** Waits until a task may upload an object beside its other work. It must call the result when the upload has ended. */
+  enterUpload(bytes: number): Promise<() => void> {
+    return this.#uploads.enter(bytes);
   }
 
   /** Runs a task that has one file open at a time. It must not wait for any other part of the budget. */

@@ -1,9 +1,10 @@
 import { MIB } from '../core/quantities.ts';
+import { MEMORY_BYTES } from './budget.ts';
 import type { Clock } from './ports.ts';
 
 /** The window holds as much as the link has recently delivered in this time. */
 const TARGET_MS = 1_000;
-const WINDOW_BYTES = { least: MIB / 8, first: MIB, most: 24 * MIB };
+const WINDOW_BYTES = { least: MIB / 8, first: MIB, most: MEMORY_BYTES.toServers };
 const CHUNKS_PER_WINDOW = 4;
 const LARGEST_CHUNK_BYTES = 2 * MIB;
 

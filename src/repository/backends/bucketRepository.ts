@@ -184,7 +184,8 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
     for await (const page of checkPages(subject, pages, this.requests.interrupt)) {
       for (const [index, name] of page.names.entries()) {
         if (isBeyond(name, bounds)) return;
-        const key = name.slice(this.prefix.length);
+        // A parsed name is a slice that retains the whole reply, and a command may hold the key of every object.
+        const key = structuredClone(name.slice(this.prefix.length));
         if (!isInRange(name, bounds) || !isRepositoryKey(key)) continue;
         const size = page.sizes?.[index];
         if (size !== undefined) range?.onSize?.(key, [size]);

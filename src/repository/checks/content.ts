@@ -34,7 +34,7 @@ async function readEntries(repository: Repository, key: string): ReturnType<Read
   const [location, object] = [toLocation(key), objectOfKey(key)];
   if (location === undefined || object === undefined) return undefined;
   const { clusterId, logId, logletId } = location;
-  const verify = () => new LogArchive({ repository, clusterId }).readObject(logId, logletId, object);
+  const verify = () => new LogArchive({ repository, clusterId }).verifyObject(logId, logletId, object);
   const error = await attempt(verify, 'corrupt', 'notFound');
   return isPortError(error, 'corrupt') ? { ok: false, problem: toSentence(error.detail) } : undefined;
 }

@@ -73,8 +73,8 @@ export class Site {
     const { clock, random, name } = from ?? world.process('operator');
     const repository = bucket.open(from, this);
     const tell = (message: string) => story.tell(() => `${name}: ${message}`);
-    // A killed process never returns what it has taken.
-    const budget = new Budget();
+    // A killed process never returns what it has taken. In the smallest budget, a task that asks twice waits forever.
+    const budget = new Budget(random.below(2) === 0 ? 1 : undefined);
     return {
       clusterId,
       name: this.name,

@@ -171,7 +171,8 @@ async function restoreOlderCopy(operator: Operator): Promise<void> {
     (await archive.objects(log, logletId)).map((object) => archive.readObject(log, logletId, object)),
   );
   const isStale =
-    isSameLoglet && held.flatMap((one) => [...one]).some(({ payload }) => Buffer.from(payload).toString() === 'old');
+    isSameLoglet &&
+    held.flatMap((one) => [...one]).some(({ payload }) => Buffer.from(payload).toString() === 'old');
   operator.require('a backup never takes other entries for held', !isStale, `${lost} still count as held`);
 }
 

@@ -16,7 +16,7 @@ import type { LogDataBackup } from '../backup/backupData.ts';
 import type { DataBackup } from '../cluster.ts';
 import { eachLog } from '../manyLogs.ts';
 import { AbandonedLogs } from './abandonedLogs.ts';
-import type { ArchivedLog, Collected } from './archivedLog.ts';
+import { type ArchivedLog, type Collected, EXCESS_BYTES } from './archivedLog.ts';
 import { CatchUps } from './catchUps.ts';
 import { EagerLogs } from './eagerLogs.ts';
 import { type Candidate, IncompleteMoments, leaveOut } from './incompleteMoments.ts';
@@ -109,6 +109,7 @@ export class Archiver {
   #obstacle: string | undefined;
   #refreshedAt = 0;
   #rounds = 0;
+  #readsAtATime = READS_AT_A_TIME;
 
   constructor(
     { cluster, archive, writtenBy }: DataBackup & { readonly writtenBy: string },
@@ -257,7 +258,12 @@ export class Archiver {
     const reads = behind.flatMap((log) => log.planRead() ?? []);
     const servers = await prefetch(tails.responsive, reads);
     // The entries that were read count as archived, so one log's failure must not end the round.
-    await TaskPool.each(behind, READS_AT_A_TIME, (log) => log.collect(servers, collected).catch(asFailure));
+    await TaskPool.each(behind, this.#readsAtATime, (log) =>
+      log.collect(servers, collected).catch(asFailure),
+    );
+    // With large entries, further reads would only be discarded.
+    const largest = collected.runs.reduce((most, { bytes }) => Math.max(most, bytes.length), 0);
+    if (largest > 0) this.#readsAtATime = Math.min(READS_AT_A_TIME, 1 + Math.ceil(EXCESS_BYTES / largest));
     return collected;
   }
 

@@ -5,7 +5,7 @@ import type { Clock } from '../../../system/ports.ts';
 import { backOffMs } from '../../../system/retry.ts';
 import type { ArchivedLog } from './archivedLog.ts';
 
-/** Each backup may hold several data objects in memory. */
+/** The backups share the connections with the rounds, which must not wait behind them. */
 const LOGS_AT_A_TIME = 4;
 /** A new log is ready within this time, so it does not cost a moment. */
 const WAIT_MS = 250;

@@ -15,7 +15,7 @@ import { type Extent, observeExtents } from '../observe/extents.ts';
 import { findLogGaps } from '../observe/gaps.ts';
 import { backupSegment, type SegmentOutcome } from './backupSegment.ts';
 
-/** The number of concurrent uploads of one log. A backup holds each of these objects in memory twice. */
+/** One log must not take all connections to the repository. */
 const UPLOADS = 4;
 /** The number of segments processed concurrently, so that the round trips for many small segments overlap. */
 const SEGMENTS = 4;

@@ -114,7 +114,7 @@ async function compare(work: SegmentWork, objects: readonly DataObject[]): Promi
 
 /** Frequent backups leave many small objects. Only the newest are merged, because a follower merges a backlog. */
 async function mergeNewest(
-  { archive, chain, segment, wanted, cluster, progress }: SegmentWork,
+  { archive, chain, segment, wanted, progress }: SegmentWork,
   stored: readonly DataObject[],
 ): Promise<MergeOutcome | undefined> {
   const planner = new MergePlanner({
@@ -124,8 +124,7 @@ async function mergeNewest(
   for (const object of coverageOf(stored, wanted).used) if (object.to <= wanted.to) planner.add(object);
   const span = planner.finish().at(-1);
   if (span === undefined) return undefined;
-  const merge = () => mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
-  const result = await cluster.budget.take(archive.objectBytes, merge);
+  const result = await mergeObjects(archive, { logId: chain.logId, logletId: segment.logletId, ...span });
   if (result.outcome === 'merged') progress(segment, result.object);
   return result;
 }
@@ -154,21 +153,28 @@ async function upload(
   added: DataObject[],
 ): Promise<Unread | undefined> {
   const pending: Promise<void>[] = [];
-  /** The builders whose objects are durable, and whose memory can be reused. */
+  /** A builder whose object is durable, and whose memory can be reused. */
   const spare: DataObjectBuilder[] = [];
   const send = async (builder: DataObjectBuilder) => {
-    const { archive, uploads, progress } = work;
-    await uploads.begin(() => {
-      const sent = archive.putEncoded(builder.finish()).then((object) => {
-        added.push(object);
-        spare.push(builder);
-        progress(work.segment, object);
-      });
+    const { archive, cluster, uploads, progress } = work;
+    const endUpload = await cluster.budget.enterUpload(builder.entryBytes);
+    const put = async (): Promise<void> => {
+      const object = await archive.putEncoded(builder.finish()).finally(endUpload);
+      added.push(object);
+      spare[0] = builder;
+      progress(work.segment, object);
+    };
+    const begin = (): Promise<void> => {
+      const sent = put();
       // The error is thrown below, where the uploads are awaited. Until then it must not count as an
       // unhandled rejection.
       sent.catch(() => {});
       pending.push(sent);
       return sent;
+    };
+    await uploads.begin(begin).catch((error: unknown) => {
+      endUpload();
+      throw error;
     });
   };
   let builder: DataObjectBuilder | undefined;

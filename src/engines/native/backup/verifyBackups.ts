@@ -9,7 +9,6 @@ import {
 } from '../../../core/native/chain.ts';
 import { type Generation, sameGeneration } from '../../../core/native/generation.ts';
 import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
-import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import type { NamedData } from '../../../repository/native/data/format.ts';
 import { allDataPrefix, dataPrefix, isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
@@ -265,8 +264,7 @@ export async function verifyData(
         for (const span of spans) needs.push({ logId, logletId, ...span, manifest });
         data.manifests += 1;
       } else if (named.kind === 'object') {
-        const { object } = named;
-        await archive.budget.take(weighObject(object), () => archive.downloadObject(logId, logletId, object));
+        await archive.verifyObject(logId, logletId, named.object);
         data.objects += 1;
         data.bytes += named.object.sizeBytes;
       }

@@ -6,7 +6,6 @@ import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
 import { plural } from '../../../core/text.ts';
 import type { LiveServers } from '../../../log/client/reconfigure/provision.ts';
 import { probeServers } from '../../../log/client/reconfigure/provision.ts';
-import { objectsIn } from '../../../repository/native/data/format.ts';
 import type { LogOfCut, NativeCut } from '../../../repository/native/resolve/needs.ts';
 import { listNeeds } from '../../../repository/native/resolve/needs.ts';
 import { describeHole } from '../../../repository/native/resolve/resolution.ts';

@@ -290,7 +290,9 @@ async function fill(
   refill.onResume(reached);
   const reads = await listReads(refill, reached);
   const bytes = sumBy(reads, ({ piece }) => weighObject(piece.object));
-  const replies = await cluster.budget.take(bytes, () => writeCopies(targets, readObjects(refill, reads)));
+  const replies = await cluster.budget.takeForCopy(bytes, () =>
+    writeCopies(targets, readObjects(refill, reads)),
+  );
   if (agreed(replies).size < replies.length) throw await notEverywhere(refill, describeReplies(replies));
   for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);

@@ -62,7 +62,7 @@ export async function copySpan(
     sources.serverIds.length === 0 ? await measureArchive({ cluster, chain }, logletId) : undefined;
   const replies = await (archivedBytes === undefined
     ? cluster.budget.takeForReading(span.to - span.from, read(), write)
-    : cluster.budget.take(archivedBytes, () => write(read())));
+    : cluster.budget.takeForCopy(archivedBytes, () => write(read())));
   return { replies, unavailable };
 }
 

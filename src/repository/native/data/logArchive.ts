@@ -24,6 +24,7 @@ import {
   encodeDataObject,
   padHead,
   readAuthor,
+  weighObject,
 } from './dataObject.ts';
 import type { ManifestRef } from './format.ts';
 import {
@@ -250,10 +251,15 @@ export class LogArchive {
     return (await this.readObject(logId, logletId, object)).copyEntries(wanted, wanted.maxBytes);
   }
 
+  /** Like `downloadObject`, for a caller that holds none of the budget and does not keep the entries. */
+  verifyObject(logId: LogId, logletId: LogletId, object: DataObject): Promise<DecodedObject> {
+    return this.budget.take(weighObject(object), () => this.downloadObject(logId, logletId, object));
+  }
+
   /** Downloads an object, even if it is cached, and reports whether it exists and matches its key. */
   async isIntact(logId: LogId, logletId: LogletId, object: DataObject): Promise<boolean> {
     return !isPortError(
-      await attempt(() => this.downloadObject(logId, logletId, object), 'corrupt', 'notFound'),
+      await attempt(() => this.verifyObject(logId, logletId, object), 'corrupt', 'notFound'),
     );
   }
 

@@ -18,7 +18,15 @@ const OVERTAKEN = { outcome: 'overtaken' } as const;
 const READS_AHEAD = 4;
 
 /** Stores the objects of a span again as one. It deletes nothing, and needs only the repository. */
-export async function mergeObjects(
+export function mergeObjects(
+  archive: LogArchive,
+  span: LogletRef & Span,
+  signal?: AbortSignal,
+): Promise<MergeOutcome> {
+  return archive.budget.take(2 * archive.objectBytes, () => merge(archive, span, signal));
+}
+
+async function merge(
   archive: LogArchive,
   span: LogletRef & Span,
   signal?: AbortSignal,

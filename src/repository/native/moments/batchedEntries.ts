@@ -1,5 +1,5 @@
 import type { LogId } from '../../../core/ids.ts';
-import { MIB } from '../../../core/quantities.ts';
+import { MEMORY_BYTES } from '../../../system/budget.ts';
 import { toArray } from '../../../system/concurrency.ts';
 import { withMethods } from '../../../system/ports.ts';
 import { isInRange } from '../../keyRange.ts';
@@ -37,16 +37,13 @@ export async function viewWithBatches(
   return open(repository);
 }
 
-/** The plan of a restore keeps this much of the entries that it has read, so that the apply need not download them again. */
-export const SHARED_BYTES: number = 64 * MIB;
-
 /**
  * Finding a moment reads the batches of its period, and opening it reads them again. This view keeps every batch
  * that it has read, and the first data objects, so it should serve only one restore.
  */
 export function withSharedBatches(repository: Repository): Repository {
   const saved = new Map<string, Uint8Array>();
-  let room = SHARED_BYTES;
+  let room = MEMORY_BYTES.readByPlan;
   return withMethods(repository, {
     get: async (key) => {
       const known = saved.get(key);

@@ -1,8 +1,8 @@
-import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { type Span, without } from '../../../core/archive.ts';
 import { ascending, grouped, sumBy } from '../../../core/compare.ts';
 import type { LogId, LogletId, Position } from '../../../core/ids.ts';
 import type { Entry } from '../../../core/native/chain.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import { DataObjectBuilder, type EncodedObject, entryBytes } from '../data/dataObject.ts';
 import { objectOfKey, objectsPrefix, objectsStartingIn, SET_ASIDE } from '../data/format.ts';
@@ -57,8 +57,11 @@ export async function storeRuns(
       (await listLoglet(archive, first, ({ to }) => to <= first.from));
     const current = own.filter((run) => (run.setAside ?? 0) === setAside);
     const loglet = { clusterId: archive.clusterId, logId, logletId };
-    for (const object of splitIntoObjects(missingEntries(current, objects), loglet, archive.objectBytes))
-      await archive.putEncoded(object);
+    // An object is held in its plain and its compressed form.
+    await archive.budget.take(2 * sumBy(current, ({ bytes }) => bytes.length), async () => {
+      for (const object of splitIntoObjects(missingEntries(current, objects), loglet, archive.objectBytes))
+        await archive.putEncoded(object);
+    });
     const { from } = objects.findLast((object) => object.from <= first.from) ?? first;
     if (setAside === 0) bookmarks.set(logId, { logletId, from });
     else bookmarks.delete(logId);

@@ -9,7 +9,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { toMissing, toSentence } from '../../checks/problem.ts';
-import { type DecodedObject, joinEntries, weighObject } from '../data/dataObject.ts';
+import { type DecodedObject, joinEntries } from '../data/dataObject.ts';
 import type { ManifestRef } from '../data/format.ts';
 import { locateObject } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
@@ -184,9 +184,9 @@ export class Resolver {
       const unread = resolution.pieces.filter(({ key, isAssembled }) => !isAssembled && !settled.has(key));
       const results = await TaskPool.each(unread, OBJECTS_AT_A_TIME, async (piece) => {
         const { holder, object } = piece;
-        const download = () =>
-          this.#tryToRead(piece, (archive) => archive.downloadObject(holder.logId, holder.logletId, object));
-        const entries = await this.archive.budget.take(weighObject(object), download);
+        const entries = await this.#tryToRead(piece, (archive) =>
+          archive.verifyObject(holder.logId, holder.logletId, object),
+        );
         if (isPortError(entries)) return false;
         settled.add(piece.key);
         onRead?.(piece, entries);

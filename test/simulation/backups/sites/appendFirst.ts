@@ -70,7 +70,11 @@ async function storeRottenMerges(deployment: Deployment): Promise<void> {
       if (parts.length < 2 || parts[0].to !== parts[1].from) continue;
       const entries = await Promise.all(parts.map((part) => archive.readObject(logId, logletId, part)));
       site.bucket.rotsMerges = true;
-      await archive.putObject(logId, logletId, entries.flatMap((one) => [...one]));
+      await archive.putObject(
+        logId,
+        logletId,
+        entries.flatMap((one) => [...one]),
+      );
     }
 }
 

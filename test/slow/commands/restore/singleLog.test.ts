@@ -418,7 +418,11 @@ test('verifies an object before using it in a restore, even if it was added afte
       scene.deps.archive.readObject(LOG, logletId, one),
     ),
   );
-  const larger = await scene.deps.archive.putObject(LOG, logletId, entries.flatMap((one) => [...one]));
+  const larger = await scene.deps.archive.putObject(
+    LOG,
+    logletId,
+    entries.flatMap((one) => [...one]),
+  );
   const { repository } = scene.world;
   const key = objectKey(CLUSTER_ID, LOG, logletId, larger);
   const sound = (await repository.get(key)) ?? new Uint8Array();

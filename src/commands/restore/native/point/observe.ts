@@ -27,9 +27,10 @@ import { readRestoreOfFormerId } from '../../../../log/restoreState.ts';
 import { openContentPasses } from '../../../../repository/checks/documents.ts';
 import { KnownDamage } from '../../../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../../../repository/native/catalogue/store.ts';
-import { SHARED_BYTES, withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
 import { withSavedListings } from '../../../../repository/native/savedListings.ts';
 import { RestorePoints } from '../../../../repository/restorePoints.ts';
+import { MEMORY_BYTES } from '../../../../system/budget.ts';
 import { planRestorePoint } from './plan.ts';
 import type { RestorePointPlan } from './schema.ts';
 
@@ -141,7 +142,7 @@ export async function observeAndPlanPoint(
  */
 function readsEverything(
   { logs, appendFirst }: RestorePointPlan,
-  { acceptLoss, readsUpTo = SHARED_BYTES }: PointRequest,
+  { acceptLoss, readsUpTo = MEMORY_BYTES.readByPlan }: PointRequest,
 ): boolean {
   if (appendFirst) return false;
   return sumBy(logs, ({ bytes }) => bytes) <= readsUpTo || logs.some(({ logId }) => acceptLoss.has(logId));

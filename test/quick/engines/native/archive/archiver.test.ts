@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { PortError } from '../../../../../src/core/errors.ts';
 import { logId } from '../../../../../src/core/ids.ts';
+import { LIMITS } from '../../../../../src/core/limits.ts';
 import { HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { readBackedUpEnd } from '../../../../../src/engines/native/observe/backedUp.ts';
 import type { LogServer } from '../../../../../src/log/logServer.ts';
@@ -269,4 +270,16 @@ test('a busy log whose backup ends during a slow round joins the next round', as
     rounds.push(await archiver.runRound());
   }
   expect(rounds[2].obstacle).toBeUndefined();
+});
+
+test('a round holds few of the largest entries, and the later rounds archive the others', async () => {
+  const { archiver, createLog, archive } = await archivedLog();
+  const names = ['a', 'b', 'c', 'd', 'e'];
+  const logs = await Promise.all(names.map(createLog));
+  await runUntilMoment(archiver);
+  for (const log of logs) await log.append([Buffer.alloc(LIMITS.entryBytes)]);
+  expect((await archiver.runRound()).entries).toBe(2);
+  await runUntilMoment(archiver);
+  const { moment } = await findArchivedMoment(archive);
+  expect(names.map((name) => moment?.logs.get(logId(name))?.end)).toEqual(names.map(() => 1n));
 });
