@@ -18,15 +18,15 @@ export function shareSockets(servers: number): number {
 
 /** A task holds about this much of a long log or a large file at a time. */
 export const TASK_BYTES: number = 20 * MIB;
-/** Such a task can take hours. One more would fill the memory, and delay every short task for that long. */
-const LONG_TASKS = 3;
+/** Such a task can take hours, so all of them together must leave room for the short tasks. */
+const LONG_TASKS_BYTES = 3 * TASK_BYTES;
 
 /**
  * The shares of a command's 500 MB. The rest is left for Node, for the names of objects, and for garbage that is not
  * collected yet.
  */
 export const MEMORY_BYTES: Readonly<Record<'tasks' | 'toServers' | 'toRepository' | 'readByPlan', number>> = {
-  tasks: (LONG_TASKS + 1) * TASK_BYTES,
+  tasks: LONG_TASKS_BYTES + TASK_BYTES,
   /** The entries that are under way to servers. */
   toServers: 24 * MIB,
   /** The objects that a backup is uploading. Each is also held in its compressed and its encrypted form. */
@@ -50,7 +50,7 @@ export function weighEntry({ payload }: Entry): number {
  */
 export class Budget {
   readonly #bytes: Semaphore;
-  readonly #longTasks = new Semaphore(LONG_TASKS);
+  readonly #longTasks = new Semaphore(LONG_TASKS_BYTES);
   readonly #uploads = new Semaphore(MEMORY_BYTES.toRepository);
   readonly #files = new Semaphore(OPEN_FILES.directories);
   /** The reads whose entries are not counted yet. Each may return one entry of the greatest size. */
@@ -65,15 +65,16 @@ export class Budget {
     return bytes === 0 ? work() : this.#bytes.take(work, Math.min(bytes, TASK_BYTES));
   }
 
-  /** Runs a task that works through this many bytes, and holds at most `TASK_BYTES` of them at a time. */
-  takeForCopy<T>(bytes: number, work: () => Promise<T>): Promise<T> {
-    const run = (): Promise<T> => this.take(bytes, work);
-    return bytes < TASK_BYTES ? run() : this.#longTasks.take(run);
+  /** Runs a task that works through this many bytes, and holds at most `heldBytes` of them at a time. */
+  takeForCopy<T>(bytes: number, work: () => Promise<T>, heldBytes: number = TASK_BYTES): Promise<T> {
+    if (bytes < TASK_BYTES) return this.take(bytes, work);
+    const weight = Math.min(bytes, heldBytes);
+    return this.#longTasks.take(() => this.#bytes.take(work, weight), weight);
   }
 
   /** Runs a task that holds several copies of an object of at most `size` bytes. Large objects take turns. */
   takeForObject<T>(size: number, work: () => Promise<T>): Promise<T> {
-    return size < LARGE_OBJECT_BYTES ? work() : this.#bytes.take(work, LONG_TASKS * TASK_BYTES);
+    return size < LARGE_OBJECT_BYTES ? work() : this.#bytes.take(work, LONG_TASKS_BYTES);
   }
 
   /**

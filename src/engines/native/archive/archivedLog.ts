@@ -216,8 +216,9 @@ export class ArchivedLog {
     for (const { logletId, setAside = 0, ...span } of this.#listMissing({ layout, end })) {
       const segment = findSegment(this.chain, logletId);
       for (let { from } = span; segment !== undefined && from < span.to && into.bytesLeft > 0; ) {
-        const entries = await this.#read(servers, segment, { from, to: span.to }, into);
-        if (entries.length === 0) break;
+        const entries = await this.#read(servers, segment, { from, to: span.to });
+        // If the reads of other logs have overfilled the round meanwhile, these entries wait for the next one.
+        if (entries.length === 0 || into.bytesLeft < -EXCESS_BYTES) break;
         const read = { from, to: from + BigInt(entries.length) };
         const bytes = encodeEntries(entries);
         into.runs.push({ logId, logletId, ...read, ...(setAside > 0 && { setAside }), bytes });
@@ -229,15 +230,13 @@ export class ArchivedLog {
     }
   }
 
-  async #read(servers: Servers, segment: Segment, span: Span, into: Collected): Promise<readonly Entry[]> {
+  async #read(servers: Servers, segment: Segment, span: Span): Promise<readonly Entry[]> {
     const { logletId, kind } = segment;
     const read = async (wanted: Span): Promise<readonly Entry[]> => {
       const found = await storesOf(segment, servers).read({ ...wanted, determined: true });
       return found.read === 'entries' ? found.entries : [];
     };
     const entries = await read(span);
-    // The reads of other logs have overfilled the round meanwhile, so these entries wait for the next one.
-    if (into.bytesLeft < -EXCESS_BYTES) return [];
     const last = entries.at(-1);
     if (last === undefined || !LOGLET_TRAITS[kind].mayReassignPositions) return entries;
     const anchor = this.#anchor;

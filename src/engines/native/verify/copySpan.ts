@@ -9,9 +9,13 @@ import type { Reply } from '../../../log/askAll.ts';
 import { readArchived } from '../../../log/loglets/archive.ts';
 import { type ReadRequest, readCopy, type Sources } from '../../../log/loglets/readCopy.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
+import { TASK_BYTES } from '../../../system/budget.ts';
 import { readSpan } from '../client/readSpan.ts';
 import { type CopyTargets, writeCopies } from '../client/writeCopies.ts';
 import type { LogRepairInput } from './repairInput.ts';
+
+/** A reader of an archive also keeps the objects that it has just read in its cache. */
+const ARCHIVE_READER_BYTES = 1.5 * TASK_BYTES;
 
 type RestoredLog = Pick<LogRepairInput, 'cluster' | 'chain'>;
 
@@ -62,7 +66,7 @@ export async function copySpan(
     sources.serverIds.length === 0 ? await measureArchive({ cluster, chain }, logletId) : undefined;
   const replies = await (archivedBytes === undefined
     ? cluster.budget.takeForReading(span.to - span.from, read(), write)
-    : cluster.budget.takeForCopy(archivedBytes, () => write(read())));
+    : cluster.budget.takeForCopy(archivedBytes, () => write(read()), ARCHIVE_READER_BYTES));
   return { replies, unavailable };
 }
 
