@@ -34,7 +34,8 @@ async function readEntries(repository: Repository, key: string): ReturnType<Read
   const [location, object] = [toLocation(key), objectOfKey(key)];
   if (location === undefined || object === undefined) return undefined;
   const { clusterId, logId, logletId } = location;
-  const verify = () => new LogArchive({ repository, clusterId }).verifyObject(logId, logletId, object);
+  // A task that holds memory may report damage, so this read must not wait for the budget.
+  const verify = () => new LogArchive({ repository, clusterId }).downloadObject(logId, logletId, object);
   const error = await attempt(verify, 'corrupt', 'notFound');
   return isPortError(error, 'corrupt') ? { ok: false, problem: toSentence(error.detail) } : undefined;
 }
