@@ -50,8 +50,8 @@ test('yields each entry once and in order, up to the first damaged one, in any o
 });
 
 test.for([
-  { readMs: 10, ahead: [1, 2, 4, 8, 10, 10] },
-  { readMs: 1_500, ahead: [1, 1, 1, 1, 1, 1] },
+  { readMs: 10, ahead: [0, 2, 4, 8, 10, 10] },
+  { readMs: 1_500, ahead: [0, 1, 1, 1, 1, 1] },
 ])('keeps $ahead reads in progress if each takes $readMs ms', async ({ readMs, ahead }) => {
   const sizes = Array(100).fill(300_000);
   let requests = 0;
