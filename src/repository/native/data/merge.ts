@@ -4,7 +4,7 @@ import { attempt, isPortError } from '../../../core/errors.ts';
 import { mapAhead } from '../../../system/concurrency.ts';
 import type { LogletRef } from '../location.ts';
 import { listStartingIn } from '../moments/stored.ts';
-import { DataObjectBuilder } from './dataObject.ts';
+import { DataObjectBuilder, weighObject } from './dataObject.ts';
 import { objectKey } from './format.ts';
 import type { LogArchive } from './logArchive.ts';
 
@@ -18,24 +18,25 @@ const OVERTAKEN = { outcome: 'overtaken' } as const;
 const READS_AHEAD = 4;
 
 /** Stores the objects of a span again as one. It deletes nothing, and needs only the repository. */
-export function mergeObjects(
+export async function mergeObjects(
   archive: LogArchive,
   span: LogletRef & Span,
   signal?: AbortSignal,
 ): Promise<MergeOutcome> {
-  return archive.budget.take(2 * archive.objectBytes, () => merge(archive, span, signal));
+  const stored = await listStartingIn(archive, span);
+  const { used, gaps } = coverageOf(stored.objects, span);
+  if (stored.setAside > 0 || gaps.length > 0 || used.length < 2) return OVERTAKEN;
+  return await archive.budget.take(sumBy(used, weighObject), () => merge(archive, span, used, signal));
 }
 
 async function merge(
   archive: LogArchive,
   span: LogletRef & Span,
+  used: readonly DataObject[],
   signal?: AbortSignal,
 ): Promise<MergeOutcome> {
   const { clusterId } = archive;
   const { logId, logletId, from, to } = span;
-  const stored = await listStartingIn(archive, span);
-  const { used, gaps } = coverageOf(stored.objects, span);
-  if (stored.setAside > 0 || gaps.length > 0 || used.length < 2) return OVERTAKEN;
   const builder = new DataObjectBuilder(
     { clusterId, logId, logletId, from },
     sumBy(used, ({ sizeBytes }) => sizeBytes),
