@@ -135,7 +135,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   aged('aged: the catalogue hides that periods have expired', '!hasEarlier || !hasLater', 'false'),
   aged(
     'aged: a merge repeats the entries of overlapping objects',
-    'entry.position >= next && entry.position < to',
-    'true',
+    'entries.slice({ from: next, to })',
+    'entries',
   ),
 ];
