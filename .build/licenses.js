@@ -17,6 +17,7 @@ const COMPILED_IN = {
 /** The standard texts, for packages that name a licence but do not include its text. */
 const STANDARD = {
   'Apache-2.0': () => read(ROOT, 'LICENSE').split('APPENDIX')[0].trim(),
+  ISC: (author) => `Copyright (c) ${author}\n\n${read(ROOT, '.build/ISC.txt')}`,
   MIT: (author) => `Copyright (c) ${author}\n\n${read(ROOT, '.build/MIT.txt')}`,
 };
 
