@@ -38,7 +38,10 @@ export async function replanAndSave(
   );
   const remains =
     planned && admin && (await observeEtcd(admin, { given: named, replace: planned.replace ?? [] }));
-  const observation = await observeForRebuild(input, extra, remains);
+  const pausedByRun = (plan.subscriptions ?? []).flatMap(({ id, offsets, received }) =>
+    offsets.length > 0 || received !== undefined ? id : [],
+  );
+  const observation = await observeForRebuild(input, { ...extra, pausedByRun }, remains);
   await assertNotSealed(input, observation);
   const { command, stated } = plan;
   const newEtcd = remains && planned && planNewEtcd(remains, planned);

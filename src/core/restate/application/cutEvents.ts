@@ -1,4 +1,4 @@
-import { ascending } from '../../compare.ts';
+import { ascending, omitUndefined } from '../../compare.ts';
 import type { ScannedRecord } from './lossScan.ts';
 import { IN_FLIGHT_MS, type KafkaEvent, OffsetLedger } from './offsetLedger.ts';
 import type { FoundProducers, Producer } from './producers.ts';
@@ -59,9 +59,7 @@ export class CutEvents {
   findProducers(): FoundProducers {
     const producers = [...this.#producers.values()].map((producer) => {
       this.#settle(producer.id);
-      const offset = this.#ledger.findOffsets(producer.id)[0]?.offset ?? 0n;
-      // A producer need not begin at 0, so a gap there shows nothing.
-      return offset === 0n ? producer : { ...producer, offset };
+      return { ...producer, ...omitUndefined({ offset: this.#ledger.findOffsets(producer.id)[0]?.offset }) };
     });
     const isComplete = !this.#hasGap && [...this.#ends.keys()].every((logId) => this.#reached.has(logId));
     return { producers: producers.sort((a, b) => ascending(a.id, b.id)), isComplete };
@@ -69,7 +67,7 @@ export class CutEvents {
 
   #settle(id: string): void {
     for (const [logId, event] of this.#givenUp.splice(0)) this.#ledger.addLost(logId, event);
-    this.#ledger.assumeNoneEarlier(id);
+    this.#ledger.doubtUnsettled(id);
   }
 
   #isKept(logId: number, lsn: bigint): boolean {

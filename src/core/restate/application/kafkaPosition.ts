@@ -219,7 +219,8 @@ function describeIdentities(answers: readonly Answer[], getsNewId: boolean): str
         ? 'The topic is not the original one. From the offsets above, events that the cluster has may be counted twice, ' +
           'and earlier events that it lacks are dropped.'
         : 'The offsets above assume that this is the original topic. If it is a mirror or a new one, Restate drops ' +
-          'its events up to those offsets, and may count later ones twice.'),
+          'its events up to those offsets, and may count later ones twice. If the subscription began at later offsets, ' +
+          'the events before those are delivered too, even if an earlier subscription has counted them.'),
   );
 }
 

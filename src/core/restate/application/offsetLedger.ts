@@ -24,6 +24,8 @@ interface Stream {
   readonly recent: Set<bigint>;
   settled?: bigint;
   firstLost?: bigint;
+  /** The records give no offset. */
+  isInDoubt?: boolean;
   /** Those of all recent events, and of the last earlier ones. */
   readonly fingerprints: Map<bigint, Fingerprint>;
 }
@@ -70,9 +72,13 @@ export class OffsetLedger {
     if ([...stream.recent].every((offset) => offset > event.offset)) stream.settled ??= event.offset;
   }
 
-  /** Where nothing shows which earlier events the cluster has, the search for the first gap begins at offset 0. */
-  assumeNoneEarlier(subscription: string): void {
-    for (const [, stream] of this.#list(subscription)) stream.settled ??= -1n;
+  /**
+   * For logs that were cut at different moments. Without an event from long before the cut, the lowest known one may have
+   * overtaken others, or may be the first that the subscription has delivered. Only offset 0 leaves no such doubt.
+   */
+  doubtUnsettled(subscription: string): void {
+    for (const [, stream] of this.#list(subscription))
+      stream.isInDoubt = stream.settled === undefined && !stream.recent.has(0n) && stream.firstLost !== 0n;
   }
 
   /**
@@ -90,7 +96,9 @@ export class OffsetLedger {
   findOffsets(subscription: string): Offsets {
     return lowestOffsets(
       this.#list(subscription).flatMap(([partition, stream]) =>
-        listOf(findFirstGap(stream), stream.firstLost).map((offset) => ({ partition, offset })),
+        stream.isInDoubt
+          ? []
+          : listOf(findFirstGap(stream), stream.firstLost).map((offset) => ({ partition, offset })),
       ),
     );
   }
@@ -98,13 +106,20 @@ export class OffsetLedger {
   findReceived(subscription: string): Map<number, Received> {
     const streams = new Map(this.#list(subscription));
     const kept = Math.min(KEPT.most, Math.max(KEPT.fewest, Math.floor(KEPT.ofTopic / streams.size)));
+    const offsets = new Map(
+      this.findOffsets(subscription).map(({ partition, offset }) => [partition, offset]),
+    );
+    const listed = [...streams].filter(([partition, { isInDoubt }]) => isInDoubt || offsets.has(partition));
     return new Map(
-      this.findOffsets(subscription).map(({ partition, offset: wanted }) => {
-        const all = sortByOffset(streams.get(partition)?.fingerprints.values() ?? []);
-        const beforeGap = all.findLastIndex(({ offset }) => offset < wanted);
-        const run = beforeGap >= 0 && beforeGap < all.length - kept ? toRun(all.slice(beforeGap)) : undefined;
-        return [partition, { last: all.slice(-kept), run }];
-      }),
+      listed
+        .sort(([a], [b]) => a - b)
+        .map(([partition, { fingerprints }]) => {
+          const [all, wanted] = [sortByOffset(fingerprints.values()), offsets.get(partition) ?? 0n];
+          const beforeGap = all.findLastIndex(({ offset }) => offset < wanted);
+          const run =
+            beforeGap >= 0 && beforeGap < all.length - kept ? toRun(all.slice(beforeGap)) : undefined;
+          return [partition, { last: all.slice(-kept), run }];
+        }),
     );
   }
 

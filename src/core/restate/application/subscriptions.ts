@@ -6,9 +6,9 @@ import { listOf } from '../../text.ts';
 
 /**
  * Kafka subscriptions after a cluster has gone back in time. Each partition of Restate drops every event whose
- * offset is not above the highest that it has received. An offset that is too low is therefore harmless, but
- * an event that is skipped once can never be delivered. Restate keeps those offsets under the id of the subscription,
- * so a topic with other offsets needs a new id.
+ * offset is not above the highest that it has received. An offset that is too low is therefore harmless, as long as the
+ * subscription has begun by then, but an event that is skipped once can never be delivered. Restate keeps those offsets
+ * under the id of the subscription, so a topic with other offsets needs a new id.
  */
 
 const offsetsSchema = z.array(z.strictObject({ partition: z.number().int().min(0), offset: positionSchema }));
@@ -25,7 +25,10 @@ export const subscriptionSchema = z.strictObject({
   offsets: offsetsSchema,
   /** The cluster has received no event since this moment. Absent if a rebuild or an earlier release paused the subscription. */
   pausedAt: z.number().exactOptional(),
-  /** The last received events, in the form of `formatReceived`. Absent if no record was read. */
+  /**
+   * The last received events, in the form of `formatReceived`. Absent if no record was read. For a partition that is
+   * listed here but has no offset, the records do not show the first event that the cluster lacks.
+   */
   received: z.string().exactOptional(),
 });
 export type Subscription = Frozen<z.infer<typeof subscriptionSchema>>;
@@ -73,12 +76,9 @@ export const pausedSubscriptionSchema = subscriptionSchema.omit({ received: true
 });
 export type PausedSubscription = Frozen<z.infer<typeof pausedSubscriptionSchema>>;
 
-/**
- * Without a position, a subscription resumes from the lowest offset that the partitions report. An offset of 0 says
- * that an earlier pause has left a gap somewhere in that partition.
- */
+/** Without a position, a subscription resumes from the lowest offset that the partitions report. */
 export function withoutPosition({ received: _received, pausedAt: _at, ...kept }: Subscription): Subscription {
-  return { ...kept, offsets: kept.offsets.map(({ partition }) => ({ partition, offset: 0n })) };
+  return { ...kept, offsets: [] };
 }
 
 /** Keeps the lowest offset of each partition. */

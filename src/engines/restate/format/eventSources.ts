@@ -15,6 +15,8 @@ import { listSubscriptions } from './subscriptions.ts';
 /** The senders of numbered events, which must go back in time together with the cluster. */
 export interface EventSources {
   readonly subscriptions: FoundSubscriptions;
+  /** The ids of those that are paused already. */
+  readonly paused?: readonly string[];
   readonly ingestion: FoundProducers;
   /** The cluster keeps every record up to this time, if it is known. */
   readonly keptUntil?: number;
@@ -31,6 +33,7 @@ export function listEventSources({ sets }: SetEvidence): EventSources {
   const hasApi = hasIngestionApi({ versions: nodes.flatMap(({ version }) => version ?? []) });
   return {
     subscriptions: stored?.map(({ subscription }) => withoutPosition(subscription)) ?? 'unreadable',
+    paused: (stored ?? []).flatMap(({ isPaused, subscription }) => (isPaused ? subscription.id : [])),
     ingestion: hasApi ? { producers: [], isComplete: false, hasIngestionApi: true } : NO_PRODUCERS,
   };
 }
@@ -39,13 +42,21 @@ export function mayReceiveEvents({ subscriptions, ingestion }: EventSources): bo
   return ingestion.hasIngestionApi === true || (subscriptions !== 'unreadable' && subscriptions.length > 0);
 }
 
-/** Adds what the surviving records show. */
-export function withEvents({ subscriptions, ingestion }: EventSources, events: CutEvents): EventSources {
+/**
+ * Adds what the surviving records show. They say nothing about the events that an earlier recovery has given up, so a
+ * paused subscription gets a position only if the current run has paused it.
+ */
+export function withEvents(
+  { subscriptions, paused = [], ingestion }: EventSources,
+  events: CutEvents,
+  pausedByRun: readonly string[] = [],
+): EventSources {
+  const position = (one: Subscription): Subscription =>
+    paused.includes(one.id) && !pausedByRun.includes(one.id) ? one : events.describePause(one);
   const { producers, isComplete } = events.findProducers();
   return {
     ...(Number.isFinite(events.at) && { keptUntil: events.at }),
-    subscriptions:
-      subscriptions === 'unreadable' ? subscriptions : subscriptions.map((one) => events.describePause(one)),
+    subscriptions: subscriptions === 'unreadable' ? subscriptions : subscriptions.map(position),
     ingestion: {
       ...ingestion,
       producers: producers.filter(({ subscription }) => subscription === undefined),

@@ -70,8 +70,7 @@ export function listSubscriptions(register: Uint8Array): StoredSubscription[] | 
 /** Whether the subscription is paused, and only the partitions know from where it must continue. */
 export function lacksPosition({ isPaused, subscription }: StoredSubscription): boolean {
   const { offsets, pausedAt, received } = subscription;
-  const hasOffset = offsets.some(({ offset }) => offset > 0n);
-  return isPaused && !hasOffset && pausedAt === undefined && received === undefined;
+  return isPaused && offsets.length === 0 && pausedAt === undefined && received === undefined;
 }
 
 function toTexts(fields: Value | undefined): Record<string, string> {

@@ -49,6 +49,8 @@ export interface RestateExtra {
   readonly backedUpEnds?: readonly BackedUpEnd[] | undefined;
   /** Set if the plan builds the registers of an inspection, which give up no records. */
   readonly isInspection?: boolean;
+  /** The ids of the Kafka subscriptions that were running when this rebuild was planned. */
+  readonly pausedByRun?: readonly string[];
   /**
    * `plannedAt` is the time of planning, in seconds. Values that no source remembers start at this number,
    * which puts them above those of every earlier recovery.
@@ -164,7 +166,7 @@ export async function observeRestate(
     locations,
     controlledBy,
     handover,
-    eventSources: sources && loss?.events && withEvents(sources, loss.events),
+    eventSources: sources && loss?.events && withEvents(sources, loss.events, extra.pausedByRun),
     isEveryEndRead: endFailures.length === 0,
     damaged: [
       ...unreadable,

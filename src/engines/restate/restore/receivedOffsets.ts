@@ -37,16 +37,13 @@ export async function readPositions(
       callsService && existing.includes(partition) ? await listNext(`${group}-${topic}-${partition}`) : [];
     if (all.length === 0 && planned === undefined && skippedBelow === undefined) continue;
     const next = all.length === 0 ? undefined : all.reduce((a, b) => largest(a, b));
-    // Each log receives its events in order, so none lacks an event below the lowest of their offsets.
-    const lowest = all.reduce(least, undefined);
-    const hasAll = all.length === leaders.length;
-    // The records give 0 if they do not show where the first gap is.
-    const lacking = planned === 0n && hasAll ? lowest : planned;
     // A partition that had no event near the cut continues after the last one that was received.
-    const wanted = least(lacking, next);
-    const isUnread = next !== undefined && planned === undefined && subscription.received === undefined;
-    const safe = isUnread ? lowest : undefined;
-    const isUnbounded = isUnread && !hasAll;
+    const wanted = least(planned, next);
+    const isIdle = subscription.received !== undefined && !remembered.has(partition);
+    const isUnread = next !== undefined && planned === undefined && !isIdle;
+    // Each log receives its events in order, so none lacks an event below the lowest of their offsets.
+    const safe = isUnread ? all.reduce(least, undefined) : undefined;
+    const isUnbounded = isUnread && all.length < leaders.length;
     const { last = [], run } = remembered.get(partition) ?? {};
     positions.set(partition, { last, run, wanted, next, safe, isUnbounded, skippedBelow });
   }
