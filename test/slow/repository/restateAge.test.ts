@@ -152,7 +152,7 @@ test('a writer does not list the checkpoints that it knows', async () => {
 
 test('a repeated check forgets the keys of deleted objects', async () => {
   const { repository, archive } = await SampleArchive.filled();
-  const check = new ArchiveCheck(new KnownDamage(repository), 7n, { checksEveryBase: true });
+  const check = new ArchiveCheck(new KnownDamage(repository), 7n, { depth: 'bases' });
   const start = archive.keys(1).checkpoint(0);
   await check.run();
   expect(check.hasListed(start)).toBe(true);

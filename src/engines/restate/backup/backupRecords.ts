@@ -52,7 +52,7 @@ export async function backupRecords(
   const damage = await KnownDamage.read(archive.repository, archive.fingerprint);
   const intact = new RecordArchive(damage.intact, archive.fingerprint);
   try {
-    const check = new ArchiveCheck(damage, archive.fingerprint, { checksEveryBase: true });
+    const check = new ArchiveCheck(damage, archive.fingerprint, { depth: 'bases' });
     await repairArchive(context, intact, await check.runTwiceIfDamaged());
     base = await findUsableBase(intact, last.history);
     if (base === undefined || Math.abs((last.history.completeUntil ?? 0) - base.at) > BASE_EVERY_MS)

@@ -80,7 +80,7 @@ class ClusterInspector {
     this.#archive = new RecordArchive(intact, fingerprint);
     this.#bases = new Bases(intact, fingerprint);
     this.#check = new ArchiveCheck(deps.damage, fingerprint, {
-      checksEveryBase: true,
+      depth: 'bases',
       outlines: deps.data?.bases.outlines,
     });
     const text = deps.config;

@@ -6,13 +6,16 @@ import { withMethods } from '../../../system/ports.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';
 import type { KeyRange } from '../../keyRange.ts';
+import { type PointRef, RestorePoints } from '../../restorePoints.ts';
 import { type BaseRef, Bases } from '../bases/bases.ts';
 import type { ArchiveProblem } from './format.ts';
+import { HistoryReader } from './historyReader.ts';
 import { findHoles, type LogListing, listCompactedExtents } from './holes.ts';
 import { type KnownStarts, RangeStarts } from './lastRecords.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
 import { findHistoryEnd, hasWriterTimes, mayBeTakenDuring } from './moments.ts';
 import { type Outline, OutlineCache } from './outlines.ts';
+import { findBadChunks, findBadDocuments, findBadRecords } from './readObjects.ts';
 import { RecordArchive } from './recordArchive.ts';
 import {
   addRange,
@@ -23,7 +26,7 @@ import {
   type RestorableRange,
 } from './restorable.ts';
 
-/** The state of a Restate cluster's bases and records, according to their listings. */
+/** The state of a Restate cluster's bases and records. */
 export interface CheckedArchive {
   /** Oldest first. */
   readonly histories: readonly History[];
@@ -42,9 +45,19 @@ export interface CheckedArchive {
   readonly listings: readonly (LogListing & { readonly history: number })[];
 }
 
+/**
+ * Each depth includes the previous one.
+ *
+ * - `ranges` reads the bases that decide the ranges, and the newest one of each history.
+ * - `bases` reads every base of each history.
+ * - `objects` reads every document and open batch, and reports missing objects even if no moment needs them.
+ * - `content` downloads every chunk. The other depths know of damaged chunks only through `KnownDamage`.
+ */
+type Depth = 'ranges' | 'bases' | 'objects' | 'content';
+
 interface CheckOptions {
-  /** Without it, only the bases that decide the ranges are read, and the newest one of each history. */
-  readonly checksEveryBase?: boolean;
+  /** The default is `ranges`. */
+  readonly depth?: Depth;
   readonly outlines?: OutlineCache | undefined;
   /**
    * Returns the LSN below which a log's chunks may be assumed to exist. The chunks that the newest base of a
@@ -55,16 +68,12 @@ interface CheckOptions {
 
 const PARALLEL_REQUESTS = 8;
 
-/**
- * Finds the restorable moments from listings and small documents. It downloads no snapshot file and no chunk
- * of records, except for `RangeStarts`, so it knows of damaged content only through
- * `KnownDamage`.
- */
+/** Decides which moments can be restored, for every report and for the follower. */
 export class ArchiveCheck {
   readonly #archive: RecordArchive;
   readonly #bases: Bases;
   readonly #damage: KnownDamage;
-  readonly #checksEveryBase: boolean;
+  readonly #depth: Depth;
   readonly #assumesUntil: CheckOptions['assumesUntil'];
   readonly #outlines: OutlineCache;
   readonly #knownStarts: KnownStarts = new WeakMap();
@@ -74,19 +83,20 @@ export class ArchiveCheck {
   #runs = 0;
 
   constructor(damage: KnownDamage, fingerprint: bigint, options: CheckOptions = {}) {
-    const { checksEveryBase = false, outlines = new OutlineCache(), assumesUntil } = options;
-    const repository = checksEveryBase
-      ? withMethods(damage.intact, { list: (prefix, range) => this.#list(prefix, range) })
-      : damage.intact;
+    const { depth = 'ranges', outlines = new OutlineCache(), assumesUntil } = options;
+    const repository =
+      depth === 'bases'
+        ? withMethods(damage.intact, { list: (prefix, range) => this.#list(prefix, range) })
+        : damage.intact;
     this.#archive = new RecordArchive(repository, fingerprint);
     this.#bases = new Bases(repository, fingerprint);
     this.#damage = damage;
-    this.#checksEveryBase = checksEveryBase;
+    this.#depth = depth;
     this.#assumesUntil = assumesUntil;
     this.#outlines = outlines;
   }
 
-  /** The objects that the last run listed. They are recorded only with `checksEveryBase`. */
+  /** The objects that the last run listed. They are recorded only at the depth `bases`. */
   get keys(): Iterable<string> {
     return this.#keys.keys();
   }
@@ -106,26 +116,38 @@ export class ArchiveCheck {
   async run(): Promise<CheckedArchive> {
     const archive = this.#archive;
     this.#runs += 1;
-    // A base is written after its chunks and records, so it is listed before them.
+    const isThorough = this.#isThorough();
+    // A point is written after its base, and a base after its chunks and records, so they are listed in that order.
+    const points = isThorough
+      ? await new RestorePoints(archive.repository).list(String(archive.fingerprint))
+      : [];
     const bases = await this.#outlines.list(this.#bases);
     this.#chunks = bases.length === 0 ? new Set() : await this.#bases.storedChunks();
-    const checked = await TaskPool.each(await archive.listNumbers(), PARALLEL_REQUESTS, async (number) => {
-      // The summary downloads batches, which may hold large records.
-      const { history, ...loaded } = await processBudget.takeForObject(Infinity, () =>
-        loadHistory(archive.repository, archive.keys(number), 'summary'),
-      );
-      const found = history && (await this.#checkHistory({ ...loaded, history }, bases));
-      return { history, ...found, problems: [...loaded.problems, ...(found?.problems ?? [])] };
-    });
+    const ofBases = isThorough ? await this.#verifyBases(bases, points) : [];
+    const checked = await TaskPool.each(
+      await archive.listNumbers(),
+      isThorough ? 1 : PARALLEL_REQUESTS,
+      async (number) => {
+        // The summary downloads batches, which may hold large records.
+        const { history, ...loaded } = await processBudget.takeForObject(Infinity, () =>
+          loadHistory(archive.repository, archive.keys(number), isThorough ? 'records' : 'summary'),
+        );
+        const found = history && (await this.#checkHistory({ ...loaded, history }, bases));
+        return { history, ...found, problems: [...loaded.problems, ...(found?.problems ?? [])] };
+      },
+    );
     for (const [key, run] of this.#keys) if (run < this.#runs) this.#keys.delete(key);
-    const problems = [...checked.flatMap((one) => one.problems), ...this.#damage.problems];
+    const problems = [...ofBases, ...checked.flatMap((one) => one.problems), ...this.#damage.problems];
     const newestBase = checked.at(-1)?.newestBase;
     const ranges = checked.flatMap((one) => one.ranges ?? []);
     return {
       histories: checked.flatMap(({ history }) => history ?? []),
       restorable: ranges,
       ends: new Map(checked.flatMap(({ history, end }) => (history && end ? [[history.number, end]] : []))),
-      problems: [...new Map(problems.map((problem) => [problem.key, problem])).values()],
+      // Several bases may lack the same object. A thorough check reports a lost batch once for each log.
+      problems: isThorough
+        ? problems
+        : [...new Map(problems.map((problem) => [problem.key, problem])).values()],
       holes: new Map(
         checked.flatMap(({ history, holes = [] }) => (history ? [[history.number, holes]] : [])),
       ),
@@ -147,21 +169,46 @@ export class ArchiveCheck {
       .map((digest) => toMissing(this.#bases.chunkKey(digest), `Base ${ref.id} needs it.`));
   }
 
+  #isThorough(): boolean {
+    return this.#depth === 'objects' || this.#depth === 'content';
+  }
+
+  /** Reads every base. A damaged chunk counts as missing from then on. */
+  async #verifyBases(refs: readonly BaseRef[], points: readonly PointRef[]): Promise<ArchiveProblem[]> {
+    const items = await TaskPool.each(refs, PARALLEL_REQUESTS, (ref) =>
+      this.#outlines.read(this.#bases, ref),
+    );
+    const chunks = await findBadChunks(this.#bases, items, {
+      stored: this.#chunks,
+      readsContent: this.#depth === 'content',
+    });
+    this.#chunks = new Set([...this.#chunks].filter((digest) => !chunks.has(digest)));
+    return [...(await findBadDocuments(this.#archive, this.#bases, items, points)), ...chunks.values()];
+  }
+
   async #checkHistory(loaded: LoadedHistory & { readonly history: History }, all: readonly BaseRef[]) {
     const { history } = loaded;
     const { refs, end } = await this.#listBases(history, all);
-    const starts = new RangeStarts(this.#archive, history.number, { known: this.#knownStarts });
+    const reader = this.#isThorough()
+      ? new HistoryReader(this.#archive.repository, this.#archive.keys(history.number), loaded)
+      : undefined;
+    const starts = new RangeStarts(
+      this.#archive,
+      history.number,
+      reader ? { reader } : { known: this.#knownStarts },
+    );
     // The follower takes no base while the newest one is usable, so that one must really belong to the history.
     while (await this.#isForeign(history, starts, refs.at(-1))) refs.pop();
-    const listings = await this.#listLogs(loaded, refs.at(-1));
-    const holes = listings.flatMap((listing) => listing.holes);
+    const read = reader && (await findBadRecords(this.#archive, reader, this.#depth === 'content'));
+    const listings = read ? [] : await this.#listLogs(loaded, refs.at(-1));
+    const holes = read?.holes ?? listings.flatMap((listing) => listing.holes);
     const ranges: RestorableRange[] = [];
     const problems: ArchiveProblem[] = [];
     const needed = new Set<Hole>();
     let newestBase: CheckedArchive['newestBase'];
     for (const ref of refs) {
       const addsNothing = isCovered(ranges, this.#outlines.get(ref)?.moment ?? ref.at, end);
-      if (addsNothing && ref !== refs.at(-1) && !this.#checksEveryBase) continue;
+      if (addsNothing && ref !== refs.at(-1) && this.#depth === 'ranges') continue;
       const base = await this.#read(ref);
       if (!('problem' in base) && !continuesBase(history, base)) continue;
       const own = await this.checkBase(ref);
@@ -172,7 +219,8 @@ export class ArchiveCheck {
       newestBase = { ref, problems: [...own, ...ahead.map(({ problem }) => problem)] };
       problems.push(...newestBase.problems);
     }
-    return { ranges, end, problems, holes: [...needed], newestBase, listings };
+    // A thorough check has already reported the problems of all bases.
+    return { ranges, end, problems: read?.problems ?? problems, holes: [...needed], newestBase, listings };
   }
 
   /**
