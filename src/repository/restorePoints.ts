@@ -2,7 +2,6 @@ import { type DrError, refusal } from '../core/errors.ts';
 import { parseMoment } from '../core/moment.ts';
 import { createObject } from './documents.ts';
 import { encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
-import { lockPointData } from './native/snapshots/locks.ts';
 import { listed, type Repository, readObject } from './repository.ts';
 import { Bases } from './restate/bases/bases.ts';
 import {
@@ -61,11 +60,11 @@ export class RestorePoints {
 
   /**
    * The point is durable when this resolves. The caller must first make everything that the point refers to
-   * durable. The point gets a later time than all others of its cluster; otherwise an older point from a
-   * clock that was ahead would remain the latest.
+   * durable, and lock the entries of a native point. The point gets a later time than all others of its
+   * cluster; otherwise an older point from a clock that was ahead would remain the latest.
    */
   async write<P extends NewPoint>(made: P): Promise<P> {
-    await this.#lockData(made);
+    await this.#lockBase(made);
     const newest = (await this.list(clusterKey(made.cluster))).at(-1);
     const point = { ...made, at: Math.max(made.at, (newest?.at ?? 0) + 1) };
     const document = withDigest(point);
@@ -129,13 +128,10 @@ export class RestorePoints {
     await this.repository.delete(ref.key);
   }
 
-  /**
-   * A point must not stay locked for longer than the objects that it needs, most of which earlier backups
-   * wrote.
-   */
-  async #lockData(point: NewPoint): Promise<void> {
+  /** A point must not stay locked for longer than its base. */
+  async #lockBase(point: NewPoint): Promise<void> {
     const { repository } = this;
-    if (point.engine === 'native') return await lockPointData(repository, point);
+    if (point.engine === 'native') return;
     // The base has extended the locks of its own chunks.
     const bases = new Bases(repository, BigInt(point.cluster.fingerprint));
     if (point.base !== undefined) await repository.locks?.extend([bases.refOf(point.base).key]);

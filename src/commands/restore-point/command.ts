@@ -25,7 +25,7 @@ import { findPoint } from '../../engines/restate/moments/lineage/findBranch.ts';
 import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { restatePoint } from '../../engines/restate/moments/points.ts';
 import { verifyPointData } from '../../engines/restate/moments/select.ts';
-import { readOrigins } from '../../repository/native/lineage/restores.ts';
+import { readOrigins } from '../../repository/native/lineage/graph.ts';
 import { checkNewestIncomplete } from '../../repository/native/moments/check.ts';
 import { pointNameSchema, SYNC_CONFLICT } from '../../repository/restorePoint.ts';
 import { pickPoint, type RestorePoints, unknownPoint } from '../../repository/restorePoints.ts';

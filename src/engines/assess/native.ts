@@ -1,4 +1,4 @@
-import { coverageOf } from '../../core/archive.ts';
+import type { Span } from '../../core/archive.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
@@ -27,7 +27,9 @@ import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { sumEnds } from '../../repository/native/lineage/restores.ts';
+import type { LogletRef } from '../../repository/native/location.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
+import { Resolver } from '../../repository/native/resolve/resolver.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { observeReturnedServers } from '../native/observe/returnedServers.ts';
@@ -149,14 +151,13 @@ async function listRestorableLogs({ archive }: Cluster, state: ClusterState): Pr
   if (archive === undefined || lost.length === 0) return held;
   const { clusterId } = archive;
   const repository = await withoutKnownDamage(archive.repository, clusterId).catch(() => archive.repository);
-  const intact = await viewWithBatches({ repository, clusterId }).catch(
-    () => new LogArchive({ repository, clusterId }),
-  );
-  for (const { logId, logletId, ...gap } of lost) {
-    // An unreachable repository is reported as a separate finding.
-    const objects = held.has(logId) ? [] : await intact.objects(logId, logletId).catch(() => []);
-    if (coverageOf(objects, gap).used.length > 0) held.add(logId);
-  }
+  const archived = new LogArchive({ repository, clusterId });
+  const resolver = new Resolver(await viewWithBatches(archived).catch(() => archived));
+  const isHeld = async (span: LogletRef & Span): Promise<boolean> =>
+    (await resolver.resolve(await resolver.toCurrentNeed(span))).pieces.length > 0;
+  // An unreachable repository is reported as a separate finding.
+  for (const { logId, logletId, from, to } of lost)
+    if (!held.has(logId) && (await isHeld({ logId, logletId, from, to }).catch(() => false))) held.add(logId);
   return held;
 }
 

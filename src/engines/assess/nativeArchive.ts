@@ -22,12 +22,8 @@ import {
   listRecentPeriods,
   outlinePeriods,
 } from '../../repository/native/moments/periods.ts';
-import { listUnmarkedPeriods, toLatestBatches } from '../../repository/native/moments/unmarked.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import type { Cluster } from '../native/cluster.ts';
-
-/** The number of periods among which an assessment looks for a lost marker. They cover about half an hour. */
-const LATEST_PERIODS = 6;
 
 /**
  * Observes the continuous archive, and finds the newest consistent state that can be restored. Returns
@@ -77,18 +73,11 @@ async function observeMoments(
   };
   const common = { batched, isFollowed: period.isFollowed };
   const isListed = periods.some(({ id, batches }) => id === period.id && batches >= period.batches);
-  // A follower notices the loss of its own marker, so its routine assessment need not look.
-  const unmarked = isRoutine
-    ? []
-    : await listUnmarkedPeriods(archive, all, toLatestBatches(archive, all, LATEST_PERIODS));
-  const isNewest = newestFirst([period, ...unmarked])[0] === period;
   const checkNewest = isRoutine ? checkNewestPeriod : checkNewestMoment;
-  const newest = isListed && isNewest ? await checkNewest(intact, periods) : undefined;
+  const newest = isListed ? await checkNewest(intact, periods) : undefined;
   if (newest?.moment !== undefined && newest.problems.length === 0) {
     const isDoubtful =
-      newest.hasOlderDamage ||
-      unmarked.length > 0 ||
-      (await mayLackOlderEntries(intact, newest.moment, { periods, skipped }));
+      newest.hasOlderDamage || (await mayLackOlderEntries(intact, newest.moment, { periods, skipped }));
     const restorable = isDoubtful
       ? ((await checkMoments(archive, intact))?.restorable ?? [])
       : joinRanges([

@@ -7,7 +7,7 @@ import type { DataStanding } from '../../core/findings/native/report.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../core/ids.ts';
 import type { Chain } from '../../core/native/chain.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
-import { DataIndex } from '../../repository/native/resolve/dataIndex.ts';
+import { DataOutline } from '../../repository/native/resolve/dataIndex.ts';
 import type { Cluster } from '../native/cluster.ts';
 
 /** Finds how far each log is backed up, by the names of its intact objects. It leaves out the logs without a backup. */
@@ -22,7 +22,7 @@ export async function assessData(
   const { clusterId } = archive;
   // Every repository failure is reported as a separate finding.
   const index = await withoutKnownDamage(archive.repository, clusterId)
-    .then((repository) => DataIndex.outline({ repository, clusterId }))
+    .then((repository) => DataOutline.list({ repository, clusterId }))
     .catch(() => undefined);
   if (index === undefined) return standings;
   const byLoglet = grouped(batched, ({ logletId }) => logletId);
@@ -36,7 +36,7 @@ export async function assessData(
 /** The repository has every entry from the trim point to `upTo`, and a manifest of `whole` complete segments. */
 function assessLog(
   chain: Chain,
-  index: DataIndex,
+  index: DataOutline,
   batched: ReadonlyMap<LogletId, readonly Span[]>,
 ): DataStanding {
   const { trimPoint, segments } = chain;

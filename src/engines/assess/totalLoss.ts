@@ -15,9 +15,12 @@ import { formatTime } from '../../core/moment.ts';
 import type { Restore } from '../../core/native/lineage/lineage.ts';
 import type { RestoreState } from '../../core/native/restoreState.ts';
 import { logsText } from '../../core/text.ts';
+import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { readOrigins } from '../../repository/native/lineage/graph.ts';
 import { isDemoted, listRecords, type Origin } from '../../repository/native/lineage/origins.ts';
-import { findReplacement, readOrigins } from '../../repository/native/lineage/restores.ts';
+import { findReplacement } from '../../repository/native/lineage/restores.ts';
 import type { ArchiveLocation } from '../../repository/native/moments/periods.ts';
+import { listHolesOfCut, toNativeCut } from '../../repository/native/resolve/open.ts';
 import { RestorePoints } from '../../repository/restorePoints.ts';
 import { unlessSigned } from '../../repository/signed/keyless.ts';
 import { AmbiguousHistory } from '../common/ambiguousHistory.ts';
@@ -141,14 +144,20 @@ async function findEarlierReplacement({
   return lineage.listDirectReplacements(clusterId).at(-1);
 }
 
-/** Until a restored cluster has backups of its own, a total loss returns it to the restored moment. */
+/** Until a restored cluster has backups of its own, a total loss returns it to the restored moment, if that is intact. */
 export async function findRestoredCut(
   { archive }: Cluster,
   restore: RestoreState | undefined,
 ): Promise<StoredCut | undefined> {
   if (archive === undefined || restore?.stage !== 'finished') return undefined;
   const points = new RestorePoints(archive.repository);
-  return await ignorePortError(() => findExactCut(points, restore.source, restore.point));
+  return await ignorePortError(async () => {
+    const cut = await findExactCut(points, restore.source, restore.point);
+    if (cut === undefined) return undefined;
+    const intact = await withoutKnownDamage(archive.repository, restore.source);
+    const whole = cut.moment === undefined ? cut : toNativeCut(restore.source, cut.moment);
+    return (await listHolesOfCut(intact, whole)).length === 0 ? cut : undefined;
+  });
 }
 
 function describeCut({ id, name, at, moment }: StoredCut): string {

@@ -1,7 +1,4 @@
-import { LogArchive } from '../native/data/logArchive.ts';
-import { listBatchedSpans } from '../native/moments/periods.ts';
-import { listNeeds } from '../native/resolve/needs.ts';
-import { checkNeeds, Resolver } from '../native/resolve/resolver.ts';
+import { listHolesOfCut } from '../native/resolve/open.ts';
 import { Bases } from '../restate/bases/bases.ts';
 import { type PointRef, RestorePoints } from '../restorePoints.ts';
 import type { KnownDamage } from './knownDamage.ts';
@@ -21,12 +18,8 @@ async function findUnusable({ intact }: KnownDamage, ref: PointRef): Promise<Obj
   const item = await new RestorePoints(intact).read(ref);
   if ('problem' in item) return [{ key: ref.key, state: 'damaged', problem: item.problem }];
   const { point } = item;
-  if (point.engine === 'native') {
-    const archive = new LogArchive({ repository: intact, clusterId: point.cluster.id });
-    const resolver = new Resolver(archive, { cutId: point.id, listBatched: () => listBatchedSpans(archive) });
-    const found = await checkNeeds(resolver, point.logs.flatMap(listNeeds));
-    return [...new Set(found.flatMap(({ holes }) => holes.flatMap(({ problem }) => problem ?? [])))];
-  }
+  if (point.engine === 'native')
+    return [...new Set((await listHolesOfCut(intact, point)).flatMap(({ problem }) => problem ?? []))];
   if (point.base === undefined) return undefined;
   const bases = new Bases(intact, BigInt(point.cluster.fingerprint));
   const found = await bases.read(bases.refOf(point.base));

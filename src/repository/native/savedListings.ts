@@ -2,9 +2,9 @@ import { toArray } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { Repository } from '../repository.ts';
 
-/** The folders of restore points, of periods, and of one period's batches. Their listings are always read to the end. */
+/** The folders of restore points, of periods, and of batches. Their listings are always read to the end. */
 const FOLDER_OF_CUTS =
-  /^(?:restore-points\/|(?:restore-points|moments)\/[^/]+\/|clusters\/[^/]+\/(?:incomplete\/)?(?:moments|batches\/[^/]+)\/)$/;
+  /^(?:restore-points\/|(?:restore-points|moments)\/[^/]+\/|clusters\/[^/]+\/(?:incomplete\/)?(?:moments|batches(?:\/[^/]+)?)\/)$/;
 const RECORD_OF_RESTORE = /(?:\.restore|\/origin\.json)$/;
 
 /**

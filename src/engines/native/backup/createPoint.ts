@@ -7,7 +7,8 @@ import { LIMITS } from '../../../core/limits.ts';
 import { describeLogGaps } from '../../../core/native/restorePoint.ts';
 import { logsText } from '../../../core/text.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
-import { findListedAt, withoutCatalogue } from '../../../repository/native/catalogue/store.ts';
+import { findListedAt } from '../../../repository/native/catalogue/store.ts';
+import { lockPointData } from '../../../repository/native/snapshots/locks.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import type { NativePoint } from '../../../repository/restorePoint.ts';
 import type { CreatedPoint, NewPoint, RestorePoints } from '../../../repository/restorePoints.ts';
@@ -88,6 +89,7 @@ async function saveMoment(deps: PointSource, name: string | undefined): Promise<
   if (pruned !== undefined) return pruned;
   if (await isSuperseded(deps, logs, newest?.id))
     return { because: 'a point of a later moment was finished first' };
+  await lockPointData({ repository: points.repository, clusterId: cluster.clusterId }, logs);
   const point = await points.write<NewPoint<NativePoint>>({
     schemaVersion: 1,
     kind: 'restore-point',
@@ -153,7 +155,7 @@ async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promi
       const { problem } = copied.find((one) => one.logId === logId) ?? {};
       // If the backup missed nothing, the catalogue hid a loss from it.
       if (problem === undefined && (await findListedAt(deps.archive)) !== undefined)
-        await renewCatalogue(deps.cluster, withoutCatalogue(deps.archive), false);
+        await renewCatalogue(deps.cluster, deps.archive, false);
       throw notHeld(logId, problem?.message);
     }
   }

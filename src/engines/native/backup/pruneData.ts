@@ -1,4 +1,4 @@
-import { coverageOf, type DataObject } from '../../../core/archive.ts';
+import { coverageOf, type DataObject, union, within } from '../../../core/archive.ts';
 import { grouped } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
 import { type Chain, findSegment } from '../../../core/native/chain.ts';
@@ -22,6 +22,8 @@ import {
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { toPrefix } from '../../../repository/native/inheritance/record.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
+import { type Need, narrowNeed, toWholeNeed } from '../../../repository/native/resolve/needs.ts';
+import { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import type { PointNeeds } from '../../../repository/native/resolve/retained.ts';
 import { NEVER, neededByPoints } from '../../../repository/native/resolve/retained.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
@@ -109,9 +111,9 @@ async function examineLoglet(
   const merged = new Set(enclosed.values());
   // An object beyond the segment's end holds entries that the log lost in a rollback. It is their only
   // copy. One that starts below the manifest holds trimmed entries, which a point may still need.
-  const whole = names.findLast((named) => named.kind === 'segment')?.ref;
+  const whole = names.flatMap((named) => toWholeNeed(logId, named) ?? []).at(-1);
   const isDuplicate = (object: DataObject): boolean =>
-    whole !== undefined && object.from >= whole.from && object.to <= whole.end && !merged.has(object);
+    whole !== undefined && object.from >= whole.from && object.to <= whole.to && !merged.has(object);
   const own = await listOwnKeys(archive, loglet);
   const mayDelete = (object: DataObject): boolean => own?.has(toKey(object)) !== false;
   const keptFrom = await findKeptStart(archive, loglet, needs.from);
@@ -121,7 +123,7 @@ async function examineLoglet(
   const listed = untrimmed.filter((object) => !surplus.has(object));
   const duplicates = unlisted.filter((object) => isDuplicate(object) && !enclosed.has(object));
   const covered = duplicates.filter((object) => coverageOf(listed, object).gaps.length === 0);
-  const replaced = await filterReplaced(archive, loglet, covered, listed);
+  const replaced = await filterReplaced(archive, whole, covered, [...trimmed, ...surplus].map(toKey));
   const superseded: Superseded[] = [];
   for (const [by, inside] of grouped(unlisted, (object) => enclosed.get(object)))
     if (await isStoredBefore(archive, toKey(by), needs.storedBefore))
@@ -134,18 +136,19 @@ async function examineLoglet(
   };
 }
 
-/** `others` hold every position of `objects`. Returns the objects for which those are intact, which takes a download. */
+/** Returns the duplicates without which a restore can read the segment, which takes a download. */
 async function filterReplaced(
   archive: LogArchive,
-  { logId, logletId }: LogletRef,
-  objects: readonly DataObject[],
-  others: readonly DataObject[],
+  whole: Need | undefined,
+  duplicates: readonly DataObject[],
+  prunableKeys: readonly string[],
 ): Promise<DataObject[]> {
-  const coverages = objects.map((object) => ({ object, ...coverageOf(others, object) }));
-  const intact = new Set<DataObject>();
-  for (const other of new Set(coverages.flatMap(({ used }) => used)))
-    if (await archive.isIntact(logId, logletId, other)) intact.add(other);
-  return coverages.filter(({ used }) => used.every((other) => intact.has(other))).map(({ object }) => object);
+  if (whole === undefined || duplicates.length === 0) return [];
+  const resolver = new Resolver(archive, { purpose: 'repair' });
+  for (const key of prunableKeys) resolver.avoid(key);
+  const found = await TaskPool.each(narrowNeed(whole, union(duplicates)), 1, (need) => resolver.verify(need));
+  const holes = found.flatMap((resolution) => resolution.holes);
+  return duplicates.filter((object) => within(object, holes).length === 0);
 }
 
 /** A damaged merged object can be reassembled only as a whole, so its trimmed parts are still needed. */

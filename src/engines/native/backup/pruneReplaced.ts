@@ -186,7 +186,8 @@ async function listBackupKeys(points: RestorePoints, source: ClusterId): Promise
     ...(await toArray(repository.list(incompletePrefix(source)))).toReversed(),
     // A marker without its index would make the period open again.
     ...periods.flatMap(({ keys }) => keys.toReversed()),
-    ...(await toArray(repository.list(allBatchesPrefix(source)))),
+    // Batches show their period too, which stays readable if the last ones go first.
+    ...(await toArray(repository.list(allBatchesPrefix(source)))).toReversed(),
     ...data.filter((key) => !isObject(key)),
     ...data.filter(isObject),
   ];

@@ -18,7 +18,7 @@ import {
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
-import type { DataIndex } from '../../../repository/native/resolve/dataIndex.ts';
+import type { DataOutline } from '../../../repository/native/resolve/dataIndex.ts';
 import type { Need } from '../../../repository/native/resolve/needs.ts';
 import type { BrokenNeed } from '../../../repository/native/resolve/resolver.ts';
 import { checkNeeds, Resolver } from '../../../repository/native/resolve/resolver.ts';
@@ -41,11 +41,11 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   // Unsaved changes would prevent the second `load`.
   await damage.save(clusterId, cluster.clock.now());
   const sizes = watchSizes(cluster, damage.intact);
-  let resolver = new Resolver(sizes.archive, { isOwnOnly: true });
+  let resolver = new Resolver(sizes.archive, { purpose: 'repair' });
   await resolver.outline();
   if (await sizes.recordDamage()) {
     await damage.load(clusterId);
-    resolver = new Resolver(deps.archive, { isOwnOnly: true });
+    resolver = new Resolver(deps.archive, { purpose: 'repair' });
   }
   const index = await resolver.outline();
   const chains = index.keys.size + damage.problems.length === 0 ? [] : await readRegisters(cluster.metaStore);
@@ -80,7 +80,7 @@ function watchSizes(
 }
 
 /** Lists the damaged objects for which no repair has stored a twin yet. */
-export function listUnreplaced({ problems }: KnownDamage, index: DataIndex): string[] {
+export function listUnreplaced({ problems }: KnownDamage, index: DataOutline): string[] {
   return problems.map(({ key }) => key).filter((key) => !index.hasTwin(key));
 }
 

@@ -53,7 +53,6 @@ interface NativeInspectorOptions {
 }
 
 /** Entries that only another cluster still holds can be restored, but the follower should upload them again. */
-const OWN_ONLY = { isOwnOnly: true };
 
 /**
  * Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster.
@@ -76,7 +75,7 @@ export class NativeInspector implements Inspector {
     });
     const { clusterId, clock } = deps.cluster;
     this.#location = { repository: withCatalogue(deps.damage.intact, clock), clusterId };
-    this.#resolver = new Resolver(new LogArchive(this.#location), OWN_ONLY);
+    this.#resolver = new Resolver(new LogArchive(this.#location), { purpose: 'repair' });
     this.#points = new PointList(new RestorePoints(deps.damage.intact), (point) =>
       point.engine === 'native'
         ? point.logs.flatMap(listNeeds).map((one) => this.#needs.get(nameOf(one)) ?? one)
@@ -143,14 +142,12 @@ export class NativeInspector implements Inspector {
     const written = this.#deps.archiver.writer.progress;
     const { periods, skipped } = await outlinePeriods(location);
     const keys = periods.flatMap(({ isOpen, sources }) => (isOpen ? [] : sources));
-    const { problems } = await checkNewestPeriod(location, periods, OWN_ONLY);
+    const { problems } = await checkNewestPeriod(location, periods, 'repair');
     if (
       written !== undefined &&
       !periods.some(({ id, batches }) => id === written.id && batches >= written.batches)
     )
-      problems.push(
-        toMissing(batchesPrefix(this.cluster(), written.id), 'The newest batch or its marker is lost.'),
-      );
+      problems.push(toMissing(batchesPrefix(this.cluster(), written.id), 'The newest batch is lost.'));
     return { keys, unlisted: skipped.keys, problems };
   }
 

@@ -5,7 +5,6 @@ import type { LogId, LogletId } from '../../../core/ids.ts';
 import type { Segment } from '../../../core/native/chain.ts';
 import { compareMoments } from '../../../core/native/generation.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
-import { withoutCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import type { Piece } from '../../../repository/native/resolve/cover.ts';
 import { listArchivedNeeds } from '../../../repository/native/resolve/needs.ts';
@@ -34,7 +33,9 @@ export async function listArchives(
   return await unlessUnreachable(segments, async () => {
     const damage = await KnownDamage.read(source.repository, source.clusterId);
     // The new archive has no cached manifest, which would hide its loss.
-    const resolver = new Resolver(new LogArchive(withoutCatalogue(source)));
+    const resolver = new Resolver(
+      new LogArchive({ repository: source.repository, clusterId: source.clusterId }),
+    );
     await resolver.outline();
     return await eachLog(segments, (one) => examine(resolver, one, ({ key }) => damage.has(key)));
   });

@@ -4,8 +4,9 @@ import type { ClusterId } from '../../../core/ids.ts';
 import { formatTime } from '../../../core/moment.ts';
 import type { Restore } from '../../../core/native/lineage/lineage.ts';
 import { listOf } from '../../../core/text.ts';
+import { readOrigins } from '../../../repository/native/lineage/graph.ts';
 import type { Origin } from '../../../repository/native/lineage/origins.ts';
-import { findLastCutTime, readOrigins, sumEnds } from '../../../repository/native/lineage/restores.ts';
+import { findLastCutTime, sumEnds } from '../../../repository/native/lineage/restores.ts';
 import { incompletePrefix } from '../../../repository/native/moments/incomplete.ts';
 import {
   compareRanks,
@@ -107,8 +108,6 @@ function describeCause({ cause, clusterId, key, until }: UnusableCuts): string {
   switch (cause) {
     case 'damaged':
       return `A later moment may have been recorded, but the archive is damaged at ${key}, or this machine cannot decrypt that object.`;
-    case 'unmarked':
-      return `A later moment may be in ${key}, but its period has lost its marker and its index.`;
     case 'untrusted':
       return (
         `A later moment may be in ${key}, but no trusted key has signed that object. If the key was rotated, ` +

@@ -6,13 +6,12 @@ import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { writeInheritance } from '../../../repository/native/inheritance/record.ts';
 import type { Piece } from '../../../repository/native/resolve/cover.ts';
 import type { LogOfCut, NativeCut, Need } from '../../../repository/native/resolve/needs.ts';
-import { listNeeds } from '../../../repository/native/resolve/needs.ts';
-import { toReadError } from '../../../repository/native/resolve/resolution.ts';
 import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import type { Budget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type Cluster, requireArchive } from '../cluster.ts';
 import { eachLog } from '../manyLogs.ts';
+import { type OnUnreadable, readPiece, resolveLog } from './readCut.ts';
 
 const UPLOADS = 4;
 
@@ -34,6 +33,7 @@ interface Inheriting {
   readonly resolver: Resolver;
   readonly own: LogArchive;
   readonly budget: Budget;
+  readonly onUnreadable?: OnUnreadable | undefined;
 }
 
 /**
@@ -41,18 +41,17 @@ interface Inheriting {
  * cannot be inherited, such as those of open batches. Idempotent. Throws `PortError`.
  */
 export async function inheritEntries(
-  { resolver: source, own, budget }: Inheriting,
+  { resolver: source, own, budget, onUnreadable }: Inheriting,
   log: LogOfCut,
   { index, logletId, start }: Segment,
 ): Promise<Omit<ArchiveRef, 'repositoryId'>> {
   const { logId, end } = log;
   const isInheritable = testInheritable(source, log);
-  const resolved = await TaskPool.each(listNeeds(log), UPLOADS, async (need) => {
-    const { pieces, holes } = await source.resolve(need);
-    if (holes.length > 0) throw toReadError(logId, holes);
-    return pieces.map((piece) => ({ need, piece, mayInherit: isInheritable(need, piece) }));
-  });
-  const all = resolved.flat();
+  const all = (await resolveLog(source, log, onUnreadable)).map(({ need, piece }) => ({
+    need,
+    piece,
+    mayInherit: isInheritable(need, piece),
+  }));
   const inheritable = all
     .filter(({ mayInherit }) => mayInherit)
     .map(({ need, piece }) => ({ logletId: need.logletId, object: piece.object }));
@@ -60,7 +59,8 @@ export async function inheritEntries(
   const inheritance = await writeInheritance(own.repository, restored, source.archive.clusterId, inheritable);
   const held = await TaskPool.each(all, UPLOADS, async ({ need, piece, mayInherit }) => {
     if (mayInherit && inheritance?.findHolder(piece.object) !== undefined) return piece.object;
-    const upload = async () => await own.putObject(logId, logletId, await source.read(need, piece));
+    const upload = async () =>
+      await own.putObject(logId, logletId, await readPiece(source, { need, piece }, onUnreadable));
     return await budget.take(weighObject(piece.object), upload);
   });
   const spans = union(log.segments);

@@ -1,4 +1,4 @@
-import { coverageOfAll, type Span, union, without } from '../../../core/archive.ts';
+import { coverageOfAll, type DataObject, type Span, union, without } from '../../../core/archive.ts';
 import { canonicalJson, sha256 } from '../../../core/canonical.ts';
 import { DrError, type Effect, NOTHING_CHANGED } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
@@ -19,20 +19,25 @@ import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { partialTails } from '../../../log/loglets/stores.ts';
+import { ensureRepositoryIdentity } from '../../../repository/identity.ts';
+import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import { decodeDataManifest } from '../../../repository/native/data/format.ts';
+import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { encodeDocument } from '../../../repository/native/snapshots/format.ts';
 import { readObject } from '../../../repository/repository.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { type DataBackup, logContext, requireRegister } from '../cluster.ts';
 import { assertNotAlive } from '../observe/liveness.ts';
 import { changeChain } from '../registers/currentRegister.ts';
-import { namesDigest } from './observeLog.ts';
+import { isStoredFor, namesDigest } from './observeLog.ts';
 
 /** The steps of `restore LOG`. Each is idempotent, and throws if the log no longer matches the plan. */
 
 interface LogRestore {
   readonly logId: LogId;
   readonly generation: Generation;
-  readonly repository: { readonly repositoryId: string };
+  readonly repository: { readonly repositoryId: string | null };
   readonly segments: readonly RestoredSegment[];
 }
 
@@ -106,17 +111,8 @@ export async function writeManifest(
   segment: RestoredSegment,
 ): Promise<{ digest: string }> {
   const { logId } = plan;
-  const { logletId, damaged, held, index } = segment;
-  const objects = (await archive.objects(logId, logletId)).filter(
-    (object) => !damaged.some((key) => key.includes(object.sha256)),
-  );
-  const { used, gaps } = coverageOfAll(objects, held);
-  if (gaps.length > 0)
-    throw outOfDate(plan, `objects of segment ${index} that were read for the plan no longer exist`);
-  if (namesDigest(used) !== segment.objectsRead)
-    for (const object of used)
-      if (!(await archive.isIntact(logId, logletId, object)))
-        throw outOfDate(plan, `a damaged object of segment ${index} has appeared in the repository`);
+  const { held } = segment;
+  const { used } = coverageOfAll(await storeHeld(archive, plan, segment), held);
   const manifest = await archive.putManifest(logId, segment, { spans: held, objects: used });
   // A backup may have written the same manifest, and that copy may have been damaged since.
   const key = archive.manifestKeyAt(logId, segment, { manifest: manifest.digest, spans: held });
@@ -125,23 +121,66 @@ export async function writeManifest(
   return manifest;
 }
 
+/**
+ * Returns objects of the segment's own loglet that hold the planned positions. Entries that the resolver finds elsewhere
+ * are uploaded, so that the log does not depend on the backups of another cluster.
+ */
+async function storeHeld(
+  archive: LogArchive,
+  plan: LogRestore,
+  { logletId, damaged, held, index, objectsRead }: RestoredSegment,
+): Promise<DataObject[]> {
+  const { logId } = plan;
+  const resolver = new Resolver(archive);
+  for (const key of damaged) resolver.avoid(key);
+  const needs = await TaskPool.each(held, 1, (span) => resolver.toCurrentNeed({ logId, logletId, ...span }));
+  const listed = await TaskPool.each(needs, 1, (need) => resolver.resolve(need));
+  const isChecked =
+    namesDigest(listed.flatMap(({ pieces }) => pieces.map(({ object }) => object))) === objectsRead;
+  const objects: DataObject[] = [];
+  for (const need of needs) {
+    const { pieces, holes } = await resolver.verify(need, () => !isChecked);
+    if (holes.length > 0)
+      throw outOfDate(plan, `objects of segment ${index} that were read for the plan are missing or damaged`);
+    for (const piece of pieces) {
+      const upload = async () => await archive.putObject(logId, logletId, await resolver.read(need, piece));
+      objects.push(
+        isStoredFor(resolver, piece)
+          ? piece.object
+          : await archive.budget.take(weighObject(piece.object), upload),
+      );
+    }
+  }
+  return objects;
+}
+
 /** `digests` has the digest of each segment's manifest, by loglet. Returns the new version of the chain. */
 export async function installArchives(
   input: LogRestoreRun,
   digests: ReadonlyMap<string, string>,
 ): Promise<{ version: number }> {
   const effect = 'The repository is unchanged, and the segments are read as before.';
-  const { version } = await change(input, effect, (held) => withArchives(input.plan, held, digests));
+  const { cluster, archive, plan } = input;
+  const repositoryId =
+    plan.repository.repositoryId ??
+    (await ensureRepositoryIdentity(archive.repository, {
+      repositoryId: cluster.random.uuid(),
+      now: cluster.clock.now(),
+    }));
+  const { version } = await change(input, effect, (held) =>
+    withArchives(plan, held, { repositoryId, digests }),
+  );
   return { version };
 }
 
+interface StoredArchives {
+  readonly repositoryId: string;
+  readonly digests: ReadonlyMap<string, string>;
+}
+
 /** Returns the chain with the planned archives, or `undefined` if it already has them. */
-function withArchives(
-  plan: LogRestore,
-  chain: Chain,
-  digests: ReadonlyMap<string, string>,
-): Chain | undefined {
-  const changed = plan.segments.flatMap((planned) => archived(plan, chain, planned, digests) ?? []);
+function withArchives(plan: LogRestore, chain: Chain, stored: StoredArchives): Chain | undefined {
+  const changed = plan.segments.flatMap((planned) => archived(plan, chain, planned, stored) ?? []);
   return changed.length === 0 ? undefined : withSegments(chain, changed);
 }
 
@@ -153,7 +192,8 @@ export function assertRestoreFits(plan: LogRestore, chain: Chain, limit: Registe
   const ended = { ...plan, segments: plan.segments.filter(({ place }) => place === 'ended') };
   // The manifests do not exist yet. Any other random digest takes the same space.
   const digests = new Map(ended.segments.map(({ logletId }) => [logletId, sha256(logletId)]));
-  assertRoom(withArchives(ended, chain, digests) ?? chain, limit, NOTHING_CHANGED);
+  const repositoryId = plan.repository.repositoryId ?? '00000000-0000-4000-8000-000000000000';
+  assertRoom(withArchives(ended, chain, { repositoryId, digests }) ?? chain, limit, NOTHING_CHANGED);
 }
 
 /** Returns the segment as an archive, or `undefined` if it needs no change. */
@@ -161,7 +201,7 @@ function archived(
   plan: LogRestore,
   chain: Chain,
   planned: RestoredSegment,
-  digests: ReadonlyMap<string, string>,
+  { repositoryId, digests }: StoredArchives,
 ): Segment | undefined {
   const segment = findSegment(chain, planned.logletId);
   // The segment has been trimmed since planning, so it needs no archive.
@@ -177,7 +217,7 @@ function archived(
   const next: Segment = {
     ...rest,
     kind: 'archive',
-    archive: { repositoryId: plan.repository.repositoryId, manifest, spans: planned.held },
+    archive: { repositoryId, manifest, spans: planned.held },
     ...(first !== undefined &&
       segment.loss === undefined && { loss: toAcceptedLoss(plan, planned.logletId, first.from) }),
     ...(lost.length > 0 && { lost }),

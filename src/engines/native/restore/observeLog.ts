@@ -1,4 +1,4 @@
-import { coverageOf, type DataObject, type Span, within, without } from '../../../core/archive.ts';
+import { type DataObject, type Span, union, within } from '../../../core/archive.ts';
 import { digestOf } from '../../../core/canonical.ts';
 import { largest, sumBy } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
@@ -11,9 +11,9 @@ import { uncoveredInAnyStripe } from '../../../core/native/reconstruct/segments.
 import type { RestoredSegment } from '../../../core/native/restoredSegment.ts';
 import { plural } from '../../../core/text.ts';
 import type { DecodedObject } from '../../../repository/native/data/dataObject.ts';
-import { objectKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import type { Piece } from '../../../repository/native/resolve/cover.ts';
+import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import type { Reporter } from '../../../system/ports.ts';
 
 /**
@@ -59,7 +59,7 @@ export async function findFinalLoglets(archive: LogArchive, log: RegisteredLog):
  * depends on it. Changes nothing.
  */
 export async function findSegmentsInNeed(
-  archive: LogArchive,
+  resolver: Resolver,
   log: RegisteredLog,
   reporter: Reporter,
 ): Promise<SegmentInNeed[]> {
@@ -67,7 +67,7 @@ export async function findSegmentsInNeed(
   for (const need of listNeeds(log)) {
     const stage = reporter.stage(`reading segment ${need.segment.index} from the repository`);
     const progress = (bytes: number): void => stage.update(`${bytes} bytes`);
-    const held = await readHeld(archive, log.logId, need, progress);
+    const held = await readHeld(resolver, log.logId, need, progress);
     stage.done(`${plural(held.objects, 'object')}, ${held.bytes} bytes`);
     segments.push({ ...need, ...held });
   }
@@ -107,59 +107,47 @@ function rolledBackTail({ rebuilt, last }: LogState, { loss }: Segment): Positio
   return stored.length > 0 && stored.every((tail) => tail < loss.from) ? stored.reduce(largest) : undefined;
 }
 
-/** The number of objects that are in memory at once. */
-const DOWNLOADS = 4;
-
 type Progress = (bytes: number) => void;
 
-/**
- * Finds the positions that intact objects hold. An object that does not match its digest is skipped, and
- * other objects with the same positions are used instead.
- */
+/** Downloads the objects that the resolver names. It uses others in place of those that do not match their digest. */
 async function readHeld(
-  archive: LogArchive,
+  resolver: Resolver,
   logId: LogId,
   { segment, from }: Need,
   progress: Progress,
 ): Promise<Holdings> {
   const { logletId, end = MAX_POSITION } = segment;
   const wanted = { from, to: end };
-  const checked = await soundObjects(archive, { logId, logletId, wanted }, progress);
-  const { used, gaps } = coverageOf(checked.sound, wanted);
-  const differs = await whereTheyDiffer(archive, { logId, logletId, wanted }, used);
+  const need = await resolver.toCurrentNeed({ logId, logletId, ...wanted });
+  const before = new Set(resolver.listUnreadable());
+  let bytes = 0;
+  const { pieces } = await resolver.verify(
+    need,
+    () => true,
+    ({ object }) => {
+      bytes += object.sizeBytes;
+      progress(bytes);
+    },
+  );
+  const used = pieces.map(({ object }) => object);
+  const own = pieces.filter((piece) => isStoredFor(resolver, piece)).map(({ object }) => object);
+  const differs = await whereTheyDiffer(resolver.archive, { logId, logletId, wanted }, own);
   return {
     ...(differs !== undefined && { differs }),
-    held: within(wanted, without(wanted, gaps)),
+    held: union(pieces),
     objectsRead: namesDigest(used),
     objects: used.length,
     bytes: sumBy(used, ({ sizeBytes }) => sizeBytes),
-    damaged: checked.damaged,
+    damaged: resolver
+      .listUnreadable()
+      .filter((key) => !before.has(key))
+      .sort(),
   };
 }
 
-async function soundObjects(
-  archive: LogArchive,
-  { logId, logletId, wanted }: { readonly logId: LogId; readonly logletId: LogletId; readonly wanted: Span },
-  progress: Progress,
-): Promise<{ sound: readonly DataObject[]; damaged: string[] }> {
-  const all = await archive.objects(logId, logletId);
-  const isIntact = new Map<DataObject, boolean>();
-  const isDamaged = (object: DataObject): boolean => isIntact.get(object) === false;
-  const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
-  let bytes = 0;
-  for (;;) {
-    const { used } = coverageOf(
-      all.filter((object) => !isDamaged(object)),
-      wanted,
-    );
-    const unchecked = used.filter((object) => !isIntact.has(object));
-    if (unchecked.length === 0) return { sound: used, damaged: all.filter(isDamaged).map(toKey).sort() };
-    await TaskPool.each(unchecked, DOWNLOADS, async (object) => {
-      isIntact.set(object, await archive.isIntact(logId, logletId, object));
-      bytes += object.sizeBytes;
-      progress(bytes);
-    });
-  }
+/** Whether the piece's object is among those of the resolver's own cluster, so that a manifest can name it. */
+export function isStoredFor({ archive }: Resolver, { holder, isAssembled }: Piece): boolean {
+  return holder.clusterId === archive.clusterId && !isAssembled;
 }
 
 /**

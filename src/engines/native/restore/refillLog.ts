@@ -1,7 +1,7 @@
 import type { ArchiveRef } from '../../../core/archive.ts';
 import { canonicalJson } from '../../../core/canonical.ts';
 import { smallest, sumBy } from '../../../core/compare.ts';
-import { attempt, DrError, isPortError, type PortError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError } from '../../../core/errors.ts';
 import type { LogId, Position, ServerId } from '../../../core/ids.ts';
 import type { Chain, Entry } from '../../../core/native/chain.ts';
 import { type Descriptor, toSegment } from '../../../core/native/descriptor.ts';
@@ -23,13 +23,10 @@ import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { openLoglet } from '../../../log/loglets/kinds.ts';
 import { askStates, type Copy } from '../../../log/loglets/stores.ts';
 import { weighObject } from '../../../repository/native/data/dataObject.ts';
-import type { Piece } from '../../../repository/native/resolve/cover.ts';
-import type { LogOfCut, Need } from '../../../repository/native/resolve/needs.ts';
-import { listNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
-import { toReadError } from '../../../repository/native/resolve/resolution.ts';
+import type { LogOfCut } from '../../../repository/native/resolve/needs.ts';
 import { OBJECTS_AT_A_TIME, type Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { TASK_BYTES } from '../../../system/budget.ts';
-import { mapAhead, TaskPool } from '../../../system/concurrency.ts';
+import { mapAhead } from '../../../system/concurrency.ts';
 import { SendWindow } from '../../../system/sendWindow.ts';
 import { type CopyTargets, writeCopies } from '../client/writeCopies.ts';
 import { type Cluster, logContext, newLogIn, requireArchive } from '../cluster.ts';
@@ -38,6 +35,7 @@ import { attachHistory } from './attachHistory.ts';
 import { CopyProgress, type SizedLog } from './copyProgress.ts';
 import type { RestoredCut } from './inherit.ts';
 import { inheritEntries } from './inherit.ts';
+import { type ObjectRead, type OnUnreadable, resolveLog } from './readCut.ts';
 import { retryCopy } from './retryCopy.ts';
 import { ReturningServers } from './returningServers.ts';
 
@@ -76,8 +74,7 @@ export interface RefillRequest extends RestoredCut {
   readonly servers?: ReturningServers;
   /** The sizes of the logs, for an estimate of the remaining time. */
   readonly sizes?: readonly SizedLog[];
-  /** Called before an object's damage is thrown. It may throw a better error. */
-  readonly onUnreadable?: (key: string, error: PortError) => Promise<void>;
+  readonly onUnreadable?: OnUnreadable;
   /** Another name for the point's only log. */
   readonly as?: LogId;
   /**
@@ -189,14 +186,14 @@ async function refillLog(refill: Refill, goal: RefillGoal): Promise<void> {
 }
 
 async function inherit(
-  { cluster, resolver, log, repositoryId }: Refill,
+  { cluster, resolver, log, repositoryId, onUnreadable }: Refill,
   descriptor: Descriptor,
 ): Promise<ArchiveRef> {
   if (repositoryId === undefined) throw new Error('a history cannot be attached without a repository');
   return {
     repositoryId,
     ...(await inheritEntries(
-      { resolver, own: requireArchive(cluster), budget: cluster.budget },
+      { resolver, own: requireArchive(cluster), budget: cluster.budget, onUnreadable },
       log,
       toSegment(descriptor),
     )),
@@ -288,7 +285,7 @@ async function fill(
   };
   const reached = [...tails.values()].reduce(smallest, log.end);
   refill.onResume(reached);
-  const reads = await listReads(refill, reached);
+  const reads = await resolveLog(refill.resolver, log, refill.onUnreadable, reached);
   const bytes = sumBy(reads, ({ piece }) => weighObject(piece.object));
   const replies = await cluster.budget.takeForCopy(bytes, () =>
     writeCopies(targets, readObjects(refill, reads)),
@@ -297,24 +294,6 @@ async function fill(
   for (const reply of replies) if (reply.kind === 'yes') tails.set(reply.serverId, reply.value.localTail);
   const short = [...tails].filter(([, tail]) => tail !== log.end).map(([id]: [ServerId, Position]) => id);
   if (short.length > 0) throw await notEverywhere(refill, `${short.join(', ')} did not store all of them`);
-}
-
-interface ObjectRead {
-  readonly need: Need;
-  readonly piece: Piece;
-}
-
-/** Finds the objects with the entries from a position on. Every manifest is checked against its digest. */
-async function listReads({ resolver, log, onUnreadable }: Refill, from: Position): Promise<ObjectRead[]> {
-  const needs = listNeeds(log).flatMap((whole) => narrowNeed(whole, [{ from, to: log.end }]));
-  const resolved = await TaskPool.each(needs, OBJECTS_AT_A_TIME, (need) => resolver.resolve(need));
-  const holes = resolved.flatMap((one) => one.holes);
-  const [hole] = holes;
-  if (hole === undefined)
-    return needs.flatMap((need, index) => resolved[index]?.pieces.map((piece) => ({ need, piece })) ?? []);
-  const error = toReadError(log.logId, holes);
-  await onUnreadable?.(hole.problem?.key ?? error.subject, error);
-  throw error;
 }
 
 /** Yields the entries of each object, after checking its digest. */

@@ -14,7 +14,6 @@ import { type Rank, rankMoment } from '../../../repository/native/moments/moment
 import { findArchivedMoment, newestFirst } from '../../../repository/native/moments/moments.ts';
 import type { ArchiveLocation, Period } from '../../../repository/native/moments/periods.ts';
 import { listPeriods, listRecentPeriods } from '../../../repository/native/moments/periods.ts';
-import { listUnmarkedPeriods } from '../../../repository/native/moments/unmarked.ts';
 import { type PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
 import { listRetentionKeys, readRetention } from '../../../repository/retentionPolicy.ts';
 import { viewUntrusted } from '../../../repository/signed/untrusted.ts';
@@ -24,7 +23,7 @@ import { toArray } from '../../../system/concurrency.ts';
 
 /** Cuts that a cluster has or had at some times in `from` to `until`, as far as keys and records show them. */
 export interface UnusableCuts {
-  readonly cause: 'damaged' | 'untrusted' | 'unlinked' | 'unmarked' | 'deleted' | 'expired';
+  readonly cause: 'damaged' | 'untrusted' | 'unlinked' | 'deleted' | 'expired';
   readonly clusterId: ClusterId;
   /** The object that shows them, if there is one. */
   readonly key?: string;
@@ -83,7 +82,6 @@ export async function listUnusableCuts(
   const { repository, clusterId } = location;
   const periods = await (interval.at === Infinity ? listRecentPeriods : listPeriods)(location);
   const refs = await new RestorePoints(repository).list(clusterId);
-  const unmarked = await listUnmarked(location, periods, interval);
   // The listings above record every name that they ignore, so a repository without any needs no further request.
   const untrusted = repository.signed?.passedOver.length
     ? await listUntrusted(location, periods, interval)
@@ -91,12 +89,12 @@ export async function listUnusableCuts(
   const restoredAt = origins.find((origin) => origin.clusterId === clusterId)?.restoredAt;
   const lastAt = periods.reduce((newest, one) => Math.max(newest, one.lastAt), refs.at(-1)?.at ?? 0);
   // If a cluster is untrusted as a whole, only its keys show when it began.
-  if (restoredAt === undefined && lastAt === 0 && untrusted.length > 0) return [...unmarked, ...untrusted];
+  if (restoredAt === undefined && lastAt === 0 && untrusted.length > 0) return untrusted;
   const from = restoredAt ?? 0;
   const deleted = listRecorded(clusterId, origins)
     .filter(({ until }) => until > lastAt)
     .map((one): UnusableCuts => ({ ...one, cause: 'deleted', clusterId, from: Math.max(from, lastAt) }));
-  const found = [...unmarked, ...untrusted, ...deleted];
+  const found = [...untrusted, ...deleted];
   const nextAt =
     from <= interval.at ? await findFirstAfterExpiry(location, periods, refs, interval.at) : undefined;
   if (nextAt === undefined) return found;
@@ -113,18 +111,6 @@ function toBatchRange(clusterId: ClusterId, periods: readonly Period[], { after,
     after: earlier && endOfPrefix(batchesPrefix(clusterId, earlier.id)),
     before: later && batchesPrefix(clusterId, later.id),
   };
-}
-
-/** Lists the batches of periods that have lost their marker and their index. */
-async function listUnmarked(
-  location: ArchiveLocation,
-  periods: readonly Period[],
-  interval: Interval,
-): Promise<UnusableCuts[]> {
-  const { clusterId } = location;
-  const unmarked = await listUnmarkedPeriods(location, periods, toBatchRange(clusterId, periods, interval));
-  const keys = unmarked.flatMap(({ sources }) => sources);
-  return fromMoments({ cause: 'unmarked', clusterId }, keys);
 }
 
 /** `periods` are the cluster's trusted ones. */

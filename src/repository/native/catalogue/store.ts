@@ -95,11 +95,6 @@ export function withCatalogue(
   });
 }
 
-/** Undoes `withCatalogue`. */
-export function withoutCatalogue({ repository, clusterId }: ArchiveLocation): ArchiveLocation {
-  return { clusterId, repository: withMethods(repository, { catalogue: async () => undefined }) };
-}
-
 /** Returns the time at which the objects were listed that this view leaves out, if it leaves out any. */
 export async function findListedAt({ repository, clusterId }: ArchiveLocation): Promise<number | undefined> {
   const catalogue = await repository.catalogue?.(clusterId);

@@ -4,7 +4,7 @@ import { grouped, sumBy } from '../../../core/compare.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { ArchiveLocation } from '../location.ts';
 import { joinRanges } from '../moments/check.ts';
-import { type LogletSpan, markerKey } from '../moments/format.ts';
+import type { LogletSpan } from '../moments/format.ts';
 import { listLongestLogs } from '../moments/moment.ts';
 import { newestFirst } from '../moments/moments.ts';
 import { listPeriods, type Period, readPeriod } from '../moments/periods.ts';
@@ -34,7 +34,7 @@ export async function surveyPeriods(
   limits: PeriodLimits,
   signal?: AbortSignal,
 ): Promise<PeriodPage[]> {
-  const candidates = listCandidates(location, await listPeriods(location), limits);
+  const candidates = listCandidates(await listPeriods(location), limits);
   const digests = new Set(candidates.map(({ digest }) => digest));
   // A page leaves out the needs that the next page has, so it is valid only together with all later ones.
   const valid = known.slice(known.findLastIndex(({ digest }) => !digests.has(digest)) + 1);
@@ -57,20 +57,14 @@ export async function surveyPeriods(
 }
 
 /** The first page is about to expire, and a follower with a slow clock may still add periods to the last two. */
-function listCandidates(
-  { clusterId }: ArchiveLocation,
-  all: readonly Period[],
-  { idLength, pageKeys }: PeriodLimits,
-): Candidate[] {
+function listCandidates(all: readonly Period[], { idLength, pageKeys }: PeriodLimits): Candidate[] {
   const [newest] = newestFirst(all);
   const groups = [...grouped(all, ({ id }) => id.slice(0, idLength))];
   const candidates = groups.map(([from, periods], index) => ({
     from,
     to: groups[index + 1]?.[0] ?? from,
     digest: sha256(`${from} ${periods.flatMap(({ lastAt, sources }) => (lastAt > 0 ? sources : []))}`),
-    hasSurplus: periods.some(
-      ({ id, keys, lastAt }) => lastAt === 0 || keys.includes(markerKey(clusterId, id)),
-    ),
+    hasSurplus: periods.some(({ mayHaveBatches, lastAt }) => lastAt === 0 || mayHaveBatches),
     periods,
   }));
   const settled = candidates

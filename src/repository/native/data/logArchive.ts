@@ -224,7 +224,7 @@ export class LogArchive {
       digest,
     );
     if (isStored) return object;
-    // An inherited object has the head of its author, which a reader accepts only under the inherited name.
+    // An inherited object has the head of its author.
     const entries = decodeDataObject(bytes, { ...encoded, ...readAuthor(bytes), ...object });
     const own = encodeDataObject({ clusterId: this.clusterId, logId, logletId, from }, entries);
     return await this.putEncoded({ ...encoded, bytes: padHead(own, bytes.length - own.length + 1) });
@@ -269,12 +269,7 @@ export class LogArchive {
     try {
       const stored = await this.repository.get(key);
       if (stored === undefined) throw gone(key);
-      return await decodeStored(
-        this.repository,
-        { clusterId: this.clusterId, logId, logletId },
-        object,
-        toBuffer(stored),
-      );
+      return await decodeStored({ clusterId: this.clusterId, logId, logletId }, object, toBuffer(stored));
     } catch (error) {
       if (!isPortError(error, 'corrupt', 'notFound')) throw error;
       if (error.failure === 'corrupt') await this.repository.onDamage?.(key, error.detail);

@@ -2,6 +2,7 @@ import type { DataObject } from '../../../core/archive.ts';
 import { sha256 } from '../../../core/canonical.ts';
 import type { Entry } from '../../../core/native/chain.ts';
 import type { LogletLocation } from '../../../core/native/inheritance.ts';
+import { mayBeRestored } from '../../../core/native/restorePoint.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
 import type { Repository } from '../../repository.ts';
 import { expandObject, isCompressed } from '../data/compression.ts';
@@ -9,7 +10,6 @@ import {
   type DecodedObject,
   decodeDataObject,
   encodeDataObject,
-  hasHead,
   padHead,
   readAuthor,
 } from '../data/dataObject.ts';
@@ -54,18 +54,18 @@ export async function findOriginalKey(repository: Repository, key: string): Prom
   return locateObject((await listHolders(repository, location, object)).at(-1) ?? location, object);
 }
 
-/** Throws `corrupt` unless the stored bytes are this object of this loglet. */
+/**
+ * Throws `corrupt` unless the stored bytes are this object of this loglet. The answer depends on no other object, so
+ * a listing that shows this one shows all that its reader needs.
+ */
 export async function decodeStored(
-  repository: Repository,
   own: LogletLocation,
   object: DataObject,
   stored: Buffer,
 ): Promise<DecodedObject> {
   const bytes = await expandObject(stored, object.sizeBytes);
   const computed = { sha256: await sha256InBackground(bytes), checksums: isCompressed(stored) };
-  // The restored loglet's record vouches for an inherited object, so the records of earlier clusters are not needed.
-  const isInherited =
-    !hasHead(bytes, { ...own, ...object }) && (await repository.inheritances?.find(own))?.findHolder(object);
-  const author = isInherited ? readAuthor(bytes) : undefined;
+  // An inherited object keeps the head of its author, and so does the copy with which a repair replaces it.
+  const author = mayBeRestored(own.logletId) ? readAuthor(bytes) : undefined;
   return decodeDataObject(bytes, { ...own, ...author, ...object }, computed);
 }

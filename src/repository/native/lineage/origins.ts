@@ -119,10 +119,7 @@ export function isDemoted(refs: readonly RecordRef[]): boolean {
 }
 
 /** Returns `undefined` if the record is damaged or gone. */
-export async function readRecord(
-  repository: Repository,
-  ref: RecordRef,
-): Promise<RecordedOrigin | undefined> {
+async function readRecord(repository: Repository, ref: RecordRef): Promise<RecordedOrigin | undefined> {
   const found = await readUnlessNewer(repository, ref.key, (bytes) => decodeSigned(recordSchema, bytes));
   if (!found?.ok || found.value.origin.clusterId !== ref.clusterId) return undefined;
   return { ...found.value.origin, intent: found.value.intent };
@@ -156,10 +153,14 @@ export async function writeOrigin(repository: Repository, recorded: RecordedOrig
   );
 }
 
-/** Returns `undefined` for a cluster that was not restored from this repository. */
-export async function readOrigin(repository: Repository, clusterId: ClusterId): Promise<Origin | undefined> {
+/** Returns `undefined` for a cluster that was not restored from this repository. `known` are its records. */
+export async function readOrigin(
+  repository: Repository,
+  clusterId: ClusterId,
+  known?: readonly RecordRef[],
+): Promise<Origin | undefined> {
   // An application's account may be limited to the objects below `clusters/`.
-  const refs = (await ignorePortError(() => listRecords(repository, clusterId), 'denied')) ?? [];
+  const refs = known ?? (await ignorePortError(() => listRecords(repository, clusterId), 'denied')) ?? [];
   for (const ref of refs) {
     const origin = await readRecord(repository, ref);
     if (origin === undefined) continue;

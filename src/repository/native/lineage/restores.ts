@@ -1,19 +1,15 @@
 import type { Span } from '../../../core/archive.ts';
-import { grouped, largest } from '../../../core/compare.ts';
-import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
+import { largest } from '../../../core/compare.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
 import type { ClusterProgress } from '../../../core/native/lineage/lineage.ts';
 import { isReplacing } from '../../../core/native/lineage/lineage.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
-import { clustersIn } from '../../identity.ts';
 import type { Repository } from '../../repository.ts';
 import { RestorePoints } from '../../restorePoints.ts';
-import { unlessSigned } from '../../signed/keyless.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import type { ArchiveLocation, Period } from '../moments/periods.ts';
 import { listRecentPeriods } from '../moments/periods.ts';
-import type { RecordedOrigin } from './origins.ts';
-import { listRecords, type Origin, readOrigin } from './origins.ts';
+import { readLinks } from './graph.ts';
+import type { Origin, RecordedOrigin, RecordRef } from './origins.ts';
 
 /** Reads the restores of native clusters, and measures their backups (protocol §10). */
 
@@ -25,22 +21,6 @@ export interface LaterEntries extends Span {
   readonly logId: LogId;
 }
 
-const PARALLEL_REQUESTS = 8;
-
-/** Reads the origins of all restored clusters, including copies and unfinished restores. */
-export async function readOrigins(repository: Repository): Promise<Origin[]> {
-  const [records, stored] = await Promise.all([
-    unlessSigned(listRecords(repository)),
-    unlessSigned(clustersIn(repository)),
-  ]);
-  const clusters = new Set([...stored, ...records.map(({ clusterId }) => clusterId)]);
-  const found = await TaskPool.each([...clusters], PARALLEL_REQUESTS, (clusterId) =>
-    // Unrelated clusters may share the repository, with keys or permissions of their own.
-    ignoreDrError(() => ignorePortError(() => readOrigin(repository, clusterId), 'denied')),
-  );
-  return found.filter((origin) => origin !== undefined);
-}
-
 /**
  * Finds a finished restore that has replaced this cluster. It costs one listing, and a read for each other
  * replacement whose key is not in `unrelated`. The keys of those that concern other clusters are added to it.
@@ -49,14 +29,12 @@ export async function findReplacement(
   { repository, clusterId }: ArchiveLocation,
   unrelated: Set<string> = new Set(),
 ): Promise<RecordedOrigin | undefined> {
-  const records = grouped(await unlessSigned(listRecords(repository)), (ref) => ref.clusterId);
-  records.delete(clusterId);
-  for (const [newest] of records.values()) {
-    if (newest?.kind !== 'replacement' || unrelated.has(newest.key)) continue;
-    const origin = await ignorePortError(() => readOrigin(repository, newest.clusterId), 'denied');
+  const isWanted = ({ kind, key, clusterId: restored }: RecordRef): boolean =>
+    kind === 'replacement' && restored !== clusterId && !unrelated.has(key);
+  for (const { origin, records } of await readLinks(repository, { isWanted })) {
     const intent = origin?.intent;
     if (origin && intent && isReplacing(intent, clusterId)) return { ...origin, intent };
-    unrelated.add(newest.key);
+    for (const { key } of records) unrelated.add(key);
   }
   return undefined;
 }

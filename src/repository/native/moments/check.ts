@@ -5,21 +5,13 @@ import { type ArchiveReport, MAX_LAG_MS } from '../../../core/restate/restore/ar
 import { TaskPool } from '../../../system/concurrency.ts';
 import { hideObjects, withoutKnownDamage } from '../../checks/knownDamage.ts';
 import { type ObjectProblem, toMissing } from '../../checks/problem.ts';
-import type { SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
-import { findListedAt, withoutCatalogue } from '../catalogue/store.ts';
+import { findListedAt } from '../catalogue/store.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { listNeeds, toLogOfCut } from '../resolve/needs.ts';
 import type { Hole } from '../resolve/resolution.ts';
-import type { ResolverOptions } from '../resolve/resolver.ts';
+import type { Purpose } from '../resolve/resolver.ts';
 import { checkNeeds, Resolver } from '../resolve/resolver.ts';
-import {
-  allBatchesPrefix,
-  batchesPrefix,
-  type LogletSpan,
-  markerKey,
-  parseSummary,
-  periodsPrefix,
-} from './format.ts';
+import { batchesPrefix, type LogletSpan, parseSummary, periodsPrefix } from './format.ts';
 import { findIncompleteMoment } from './incomplete.ts';
 import {
   compareRanks,
@@ -43,7 +35,6 @@ import {
   readPeriod,
 } from './periods.ts';
 import { mergeSpans } from './stored.ts';
-import { listUnmarkedPeriods } from './unmarked.ts';
 
 type TimeRange = { readonly from: number; readonly until: number };
 
@@ -94,7 +85,7 @@ export async function checkNewestMoment(
 export async function checkNewestPeriod(
   location: ArchiveLocation,
   periods: readonly Period[],
-  options?: ResolverOptions,
+  purpose?: Purpose,
 ): Promise<CheckedMoment> {
   const [newest] = newestFirst(periods);
   const key = newest?.sources.find((one) => parseSummary(one)?.firstAt !== 0);
@@ -108,7 +99,7 @@ export async function checkNewestPeriod(
   const moment = replayMoments(read.value.moments);
   const logs = [...(moment?.logs.values() ?? [])];
   const batched = await listBatchedSpans(location, periods.filter(isWhole));
-  return { moment, problems: await findMissingEntries(location, logs, batched, options) };
+  return { moment, problems: await findMissingEntries(location, logs, batched, purpose) };
 }
 
 function isWhole({ isOpen, sources, batches }: Period): boolean {
@@ -150,9 +141,9 @@ async function findMissingEntries(
   location: ArchiveLocation,
   logs: readonly MomentLog[],
   batched: readonly LogletSpan[],
-  options: ResolverOptions = {},
+  purpose: Purpose = 'report',
 ): Promise<MomentProblem[]> {
-  const resolver = new Resolver(new LogArchive(location), { ...options, listBatched: async () => batched });
+  const resolver = new Resolver(new LogArchive(location), { purpose, listBatched: async () => batched });
   const problems: MomentProblem[] = [];
   for (const log of logs) {
     const { problem } = (await findHole(resolver, log)) ?? {};
@@ -169,37 +160,30 @@ export async function checkMoments(
   location: ArchiveLocation,
   intact: ArchiveLocation = location,
 ): Promise<ArchiveReport | undefined> {
-  const first = await checkOnce(location, intact);
+  const first = await checkOnce(location, intact, 'report');
   // A concurrent prune or an outdated catalogue looks like damage, so a problem is confirmed.
-  return first?.problems.length
-    ? await checkOnce(withoutCatalogue(location), withoutCatalogue(intact))
-    : first;
+  return first?.problems.length ? await checkOnce(location, intact, 'decision') : first;
 }
 
 async function checkOnce(
   location: ArchiveLocation,
   intact: ArchiveLocation,
+  purpose: Purpose,
 ): Promise<ArchiveReport | undefined> {
   const prefix = periodsPrefix(location.clusterId);
   const hasDamagedIndex = intact.repository.hiddenKeys?.().some((key) => key.startsWith(prefix));
-  const { periods, skipped } = await outlinePeriods(location, () => !hasDamagedIndex);
+  const { periods, skipped } = await outlinePeriods(location, () => purpose === 'report' && !hasDamagedIndex);
   if (periods.length === 0) return undefined;
   const { open, batched } = await readOpenPeriods(location, periods);
-  const resolver = new Resolver(new LogArchive(intact), { listBatched: async () => batched });
+  const resolver = new Resolver(new LogArchive(intact), { purpose, listBatched: async () => batched });
   if ((await checkNeeds(resolver, skipped.needs)).length > 0)
-    return await checkOnce(withoutCatalogue(location), intact);
+    return await checkOnce(location, intact, 'decision');
 
   const problems = new Map<string, ObjectProblem>();
-  const unmarked = await findRetainedUnmarked(location, periods, skipped);
-  for (const period of unmarked) {
-    const key = markerKey(location.clusterId, period.id);
-    problems.set(key, toMissing(key, 'The moments of its period cannot be restored without it.'));
-    open.set(period, { changes: [], damage: [] });
-  }
-  const checked = await TaskPool.each([...periods, ...unmarked], PERIODS_AT_A_TIME, async (period) => {
+  const checked = await TaskPool.each(periods, PERIODS_AT_A_TIME, async (period) => {
     const { changes, damage } = open.get(period) ?? (await readPeriod(location, period));
     for (const one of damage) problems.set(one.key, { ...one, state: 'damaged' });
-    const lost = damage.length > 0 || unmarked.includes(period) ? markLostMoments(period, changes) : [];
+    const lost = damage.length > 0 ? markLostMoments(period, changes) : [];
     return {
       period,
       lost,
@@ -225,18 +209,6 @@ async function checkOnce(
     ),
   ];
   return { histories: [], restorable: joinRanges(ranges), problems: [...problems.values()] };
-}
-
-/** Searches only the periods that are newer than the catalogue. One that precedes all the others counts as expired. */
-async function findRetainedUnmarked(
-  location: ArchiveLocation,
-  periods: readonly Period[],
-  skipped: SkippedPeriods,
-): Promise<Period[]> {
-  const { clusterId } = location;
-  const after = skipped.keys.at(-1)?.before?.replace(periodsPrefix(clusterId), allBatchesPrefix(clusterId));
-  const unmarked = await listUnmarkedPeriods(location, periods, { after });
-  return unmarked.filter(({ lastAt }) => newestFirst(periods).some(({ firstAt }) => firstAt <= lastAt));
 }
 
 /** `batched` lists the entries in the intact batches. */

@@ -143,6 +143,12 @@ export function parseSummary(key: string): PeriodSummary | undefined {
   };
 }
 
+/** Returns `undefined` unless the key is that of a batch. */
+export function parseBatchKey(key: string): { readonly key: string; readonly id: string } | undefined {
+  const [, id] = /\/batches\/([0-9A-Z]{26})\/[-\d]+\.batch$/.exec(key) ?? [];
+  return id === undefined || parseSummary(key) === undefined ? undefined : { key, id };
+}
+
 /** Returns `undefined` unless the key is that of a marker or an index. */
 export function parsePeriodKey(key: string) {
   const [, cluster, id] =

@@ -1,6 +1,10 @@
+import { ignorePortError } from '../../../core/errors.ts';
 import type { ClusterId } from '../../../core/ids.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { listFolders } from '../../folders.ts';
+import { clustersIn } from '../../identity.ts';
 import type { Repository } from '../../repository.ts';
+import { unlessSigned } from '../../signed/keyless.ts';
 import { type Batch, MOMENTS_PREFIX, parsePeriodKey } from './format.ts';
 import { compareRanks, type Moment, rankMoment, replayMoments } from './moment.ts';
 import {
@@ -14,9 +18,21 @@ import {
 
 export type ArchivedMoment = Moment & Pick<Batch, 'clusterName' | 'writtenBy'>;
 
+const CLUSTERS_AT_A_TIME = 8;
+
 /** Lists the clusters whose entries a follower has archived. */
 export async function listArchivedClusters(repository: Repository): Promise<ClusterId[]> {
-  return await listFolders(repository, MOMENTS_PREFIX, (key) => parsePeriodKey(key)?.clusterId);
+  const [marked, stored = []] = await Promise.all([
+    listFolders(repository, MOMENTS_PREFIX, (key) => parsePeriodKey(key)?.clusterId),
+    ignorePortError(() => unlessSigned(clustersIn(repository)), 'denied'),
+  ]);
+  const others = stored.filter((clusterId) => !marked.includes(clusterId));
+  const unmarked = await TaskPool.each(others, CLUSTERS_AT_A_TIME, async (clusterId) => {
+    // Unrelated clusters may share the repository, with keys or permissions of their own.
+    const list = () => unlessSigned(listPeriods({ repository, clusterId }));
+    return (await ignorePortError(list, 'denied'))?.length ? [clusterId] : [];
+  });
+  return [...marked, ...unmarked.flat()];
 }
 
 /** Returns the periods that have moments, beginning with the one that has the newest. */

@@ -1,14 +1,16 @@
 import { grouped } from '../../../core/compare.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import { listed, type Repository, readUnlessNewer } from '../../repository.ts';
+import { type Repository, readUnlessNewer } from '../../repository.ts';
 import { listPeriodKeys, type PeriodFilter, type SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
 import type { ArchiveLocation } from '../location.ts';
+import { listBatchKeys } from './batchKeys.ts';
 import {
   type Batch,
-  batchesPrefix,
   decodeBatch,
   type LogletSpan,
+  markerKey,
   type PeriodSummary,
+  parseBatchKey,
   parsePeriodKey,
   parseSummary,
   periodsPrefix,
@@ -28,6 +30,8 @@ export interface Period extends PeriodSummary {
   readonly isStopped: boolean;
   /** True if a follower is expected to continue after this period. */
   readonly isFollowed: boolean;
+  /** False once a prune has deleted its batches and its marker. */
+  readonly mayHaveBatches: boolean;
   /** The objects that hold its moments: the batches of an open period, and otherwise the index. */
   readonly sources: readonly string[];
   /** Its marker and its indexes. */
@@ -38,7 +42,7 @@ export const PERIOD_MS = 300_000;
 const EMPTY_PERIOD: PeriodSummary = { batches: 0, firstAt: 0, lastAt: 0, rank: rankMoment(undefined) };
 const READS_AT_A_TIME = 16;
 
-/** Reads only keys: one listing, and another for each open period. */
+/** Reads only keys. */
 export async function listPeriods(location: ArchiveLocation): Promise<Period[]> {
   return await describePeriods(
     location,
@@ -52,7 +56,9 @@ export async function outlinePeriods(
   maySkip: PeriodFilter = () => true,
 ): Promise<{ readonly periods: Period[]; readonly skipped: SkippedPeriods }> {
   const { keys, skipped } = await listPeriodKeys(location, maySkip);
-  return { periods: await describePeriods(location, keys), skipped };
+  // A page has no open period, and the survey that made it has searched the earlier batches.
+  const from = skipped.keys.at(-1)?.before?.slice(periodsPrefix(location.clusterId).length);
+  return { periods: await describePeriods(location, keys, from), skipped };
 }
 
 /** Lists at least the open periods, and the one with the newest moment. */
@@ -60,22 +66,28 @@ export async function listRecentPeriods(location: ArchiveLocation): Promise<Peri
   return (await outlinePeriods(location)).periods;
 }
 
+/**
+ * The only place that decides which periods exist. Any object of a period shows it, so the loss of its marker costs
+ * nothing. The batches are listed last, because a follower writes them after the marker.
+ */
 async function describePeriods(
-  { repository, clusterId }: ArchiveLocation,
+  location: ArchiveLocation,
   all: readonly string[],
+  from?: string,
 ): Promise<Period[]> {
-  const named = grouped(
-    all.flatMap((key) => parsePeriodKey(key) ?? []),
-    ({ id }) => id,
-  );
-  return await TaskPool.each([...named], READS_AT_A_TIME, async ([id, own]) => {
-    const keys = own.map(({ key }) => key);
-    // If a period was closed for a stalled follower, that follower may write a second, longer index.
-    const index = keys.findLast((key) => parseSummary(key) !== undefined);
-    const sources =
-      index === undefined
-        ? await listed(repository, batchesPrefix(clusterId, id), (key) => parseSummary(key) && key)
-        : [index];
+  const { clusterId } = location;
+  const named = groupByPeriod(all.flatMap((key) => parsePeriodKey(key) ?? []));
+  const marked = [...named].map(([id, keys]) => ({
+    id,
+    index: parseSummary(findIndex(keys) ?? ''),
+    hasMarker: keys.includes(markerKey(clusterId, id)),
+  }));
+  const batchKeys = await listBatchKeys(location, marked, from);
+  const batches = groupByPeriod(batchKeys.flatMap((key) => parseBatchKey(key) ?? []));
+  return [...new Set([...named.keys(), ...batches.keys()])].sort().map((id) => {
+    const keys = named.get(id) ?? [];
+    const index = findIndex(keys);
+    const sources = index === undefined ? (batches.get(id) ?? []) : [index];
     const summary = parseSummary(sources.at(-1) ?? '') ?? EMPTY_PERIOD;
     const isStopped = keys.includes(stoppedKey(clusterId, id));
     return {
@@ -84,10 +96,22 @@ async function describePeriods(
       isOpen: index === undefined,
       isStopped,
       isFollowed: !isStopped && !keys.includes(singleKey(clusterId, id)),
+      mayHaveBatches: batches.has(id) || keys.includes(markerKey(clusterId, id)),
       sources,
       keys,
     };
   });
+}
+
+function groupByPeriod(
+  named: readonly { readonly id: string; readonly key: string }[],
+): Map<string, string[]> {
+  return new Map([...grouped(named, ({ id }) => id)].map(([id, own]) => [id, own.map(({ key }) => key)]));
+}
+
+/** If a period was closed for a stalled follower, that follower may write a second, longer index. */
+function findIndex(keys: readonly string[]): string | undefined {
+  return keys.findLast((key) => parseSummary(key) !== undefined);
 }
 
 export interface PeriodContent {

@@ -96,12 +96,12 @@ export async function* planMomentsPrune(
     !periods.some(({ firstAt, lastAt }) => firstAt <= expiry && expiry <= lastAt);
   const lastBefore = isNeeded ? earlier[0] : undefined;
   for (const period of periods.toSorted((a, b) => a.lastAt - b.lastAt)) {
-    const { id, isOpen, lastAt, keys, sources } = period;
+    const { id, isOpen, lastAt, keys, sources, mayHaveBatches } = period;
     const marker = keys.filter((key) => key === markerKey(clusterId, id));
     const isExpired = (lastAt < expiry && period !== lastBefore) || lastAt === 0;
     // Later moments may need the entries of an open period, so it can expire only together with all of them.
-    if (isOpen ? (newest?.lastAt ?? Infinity) >= expiry : !isExpired && marker.length === 0) continue;
-    if (marker.length > 0 && !(await isSettled(repository, period, retention))) continue;
+    if (isOpen ? (newest?.lastAt ?? Infinity) >= expiry : !isExpired && !mayHaveBatches) continue;
+    if (mayHaveBatches && !(await isSettled(repository, period, retention))) continue;
     // The index was written last, so its lock ends last. The later periods are locked too.
     if (await repository.locks?.isLocked(sources.at(-1) ?? keys[0] ?? '')) {
       if (lastAt > 0) return;

@@ -28,6 +28,12 @@ export class Assembler {
     return this.#outcomes.get(object.sha256) ?? (await this.#find(loglet, object)) !== undefined;
   }
 
+  async listSourceKeys(loglet: LogletLocation, object: DataObject): Promise<string[]> {
+    return [...(await this.#listSources(loglet, object))].map(([other, holder]) =>
+      locateObject(holder, other),
+    );
+  }
+
   /** Throws `notFound` if other objects no longer reproduce this one. */
   async assemble(loglet: LogletLocation, object: DataObject): Promise<DecodedObject[]> {
     const entries = await this.#find(loglet, object);
@@ -48,11 +54,16 @@ export class Assembler {
   }
 
   /** The objects that overlap an inherited one are not inherited with it, so the earlier clusters are searched too. */
-  async #collect(loglet: LogletLocation, object: DataObject): Promise<DecodedObject[] | undefined> {
-    const untried = new Map<DataObject, LogletLocation>();
+  async #listSources(loglet: LogletLocation, object: DataObject): Promise<Map<DataObject, LogletLocation>> {
+    const sources = new Map<DataObject, LogletLocation>();
     for (const holder of await listHolders(this.#archive.repository, loglet, object))
       for (const other of await this.#list(holder, object))
-        if (other.sha256 !== object.sha256) untried.set(other, holder);
+        if (other.sha256 !== object.sha256) sources.set(other, holder);
+    return sources;
+  }
+
+  async #collect(loglet: LogletLocation, object: DataObject): Promise<DecodedObject[] | undefined> {
+    const untried = await this.#listSources(loglet, object);
     if (coverageOf([...untried.keys()], object).gaps.length > 0) return undefined;
 
     const parts: DecodedObject[] = [];

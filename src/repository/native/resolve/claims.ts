@@ -6,7 +6,6 @@ import type { Inheritance, LogletLocation } from '../../../core/native/inheritan
 import { mayBeRestored } from '../../../core/native/restorePoint.ts';
 import { withoutKnownDamage } from '../../checks/knownDamage.ts';
 import type { Repository } from '../../repository.ts';
-import { withoutCatalogue } from '../catalogue/store.ts';
 import { objectOfKey } from '../data/format.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import { Recent } from '../data/recent.ts';
@@ -92,9 +91,8 @@ class Claims {
     const origin = await readOrigin(this.#repository, restored);
     if (origin === undefined || this.#expiring.has(origin.source)) return;
     const { source: by, point } = origin;
-    // The catalogue could hide the loss of an object.
     const intact = await withoutKnownDamage(this.#repository, by);
-    const resolver = new Resolver(new LogArchive(withoutCatalogue({ repository: intact, clusterId: by })), {
+    const resolver = new Resolver(new LogArchive({ repository: intact, clusterId: by }), {
       cutId: point.id,
     });
     for (const need of [...logIds].flatMap((logId) => listSourceSpans(origin, logId)))

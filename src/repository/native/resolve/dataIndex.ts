@@ -1,4 +1,4 @@
-import type { Span } from '../../../core/archive.ts';
+import type { DataObject, Span } from '../../../core/archive.ts';
 import { grouped, largest } from '../../../core/compare.ts';
 import type { ClusterId, LogId, LogletId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
@@ -18,15 +18,17 @@ import {
   SET_ASIDE,
   toManifestRef,
 } from '../data/format.ts';
-import type { ArchiveLocation } from '../location.ts';
+import type { ArchiveLocation, LogletRef } from '../location.ts';
 import type { StoredLoglet } from '../moments/stored.ts';
 import { groupStored, listHeldSpans } from '../moments/stored.ts';
-import type { Need } from './needs.ts';
+import { type Need, toWholeNeed } from './needs.ts';
 
 const NOTHING_STORED: StoredLoglet = { objects: [], pages: [], setAside: 0 };
 
-/** One listing of data objects and manifests. If it has used the catalogue, it cannot show that an object is missing. */
-export class DataIndex {
+const nameSpan = ({ from, to }: Span): string => `${from} ${to}`;
+
+/** A listing of data objects and manifests that may use the catalogue. It cannot show that an object still exists. */
+export class DataOutline {
   /** The keys of the objects and manifests. They include those that were set aside, which older points still name. */
   readonly keys: ReadonlySet<string>;
   /** The pages of the catalogue that the listing has skipped. */
@@ -36,7 +38,7 @@ export class DataIndex {
   readonly #dismissed: ReadonlySet<LogletId | undefined>;
   readonly #held = new Map<LogletId, Span[]>();
 
-  private constructor(clusterId: ClusterId, listing: DataListing) {
+  protected constructor(clusterId: ClusterId, listing: DataListing) {
     const names = listing.keys.flatMap((key) => dataOfKey(key) ?? []);
     this.keys = new Set(names.map(({ key }) => key));
     this.unlisted = listing.skipped.flatMap((loglet) => {
@@ -53,16 +55,12 @@ export class DataIndex {
   }
 
   /** Lists all logs, and skips the catalogue's pages if the repository offers them. */
-  static async outline(location: ArchiveLocation): Promise<DataIndex> {
+  static async list(location: ArchiveLocation): Promise<DataOutline> {
     const { clusterId } = location;
-    return new DataIndex(clusterId, await listData(location, allDataPrefix(clusterId)));
-  }
-
-  /** Lists every object of one log. */
-  static async listLog(location: ArchiveLocation, logId: LogId): Promise<DataIndex> {
-    const { clusterId, repository } = location;
-    const keys = await toArray(repository.list(dataPrefix(clusterId, logId)));
-    return new DataIndex(clusterId, { keys, skipped: [] });
+    const listing = await listData(location, allDataPrefix(clusterId));
+    return listing.skipped.length === 0
+      ? new DataIndex(clusterId, listing.keys)
+      : new DataOutline(clusterId, listing);
   }
 
   get(logletId: LogletId): StoredLoglet {
@@ -99,17 +97,37 @@ export class DataIndex {
   listWholeSegments({ logId, segments, trimPoint }: Chain): Need[] {
     return segments.flatMap(({ logletId }) =>
       (this.#manifests.get(logletId) ?? []).flatMap((named) => {
-        if (named.kind !== 'segment') return [];
-        const { from, end: to, digest } = named.ref;
-        const need = {
-          logId,
-          logletId,
-          from: largest(from, trimPoint),
-          to,
-          manifest: { key: named.key, digest },
-        };
-        return need.from < need.to ? need : [];
+        const need = toWholeNeed(logId, named);
+        return need && largest(need.from, trimPoint) < need.to
+          ? { ...need, from: largest(need.from, trimPoint) }
+          : [];
       }),
     );
+  }
+}
+
+/** A listing that has skipped nothing. Only such a listing may decide what is read, locked or deleted. */
+export class DataIndex extends DataOutline {
+  readonly #bySpan = new Map<LogletId, ReadonlyMap<string, readonly DataObject[]>>();
+
+  constructor(clusterId: ClusterId, keys: readonly string[]) {
+    super(clusterId, { keys, skipped: [] });
+  }
+
+  /** Lists every object of one log, or of all logs. */
+  static async listAll({ clusterId, repository }: ArchiveLocation, logId?: LogId): Promise<DataIndex> {
+    const prefix = logId === undefined ? allDataPrefix(clusterId) : dataPrefix(clusterId, logId);
+    return new DataIndex(clusterId, await toArray(repository.list(prefix)));
+  }
+
+  exists(key: string): boolean {
+    return this.keys.has(key);
+  }
+
+  /** Lists an object, and the others with the same positions. A repair has stored one of them in place of another. */
+  listWithTwins({ logletId }: LogletRef, object: DataObject): DataObject[] {
+    const bySpan = this.#bySpan.get(logletId) ?? grouped(this.get(logletId).objects, nameSpan);
+    this.#bySpan.set(logletId, bySpan);
+    return [object, ...(bySpan.get(nameSpan(object)) ?? []).filter(({ sha256 }) => sha256 !== object.sha256)];
   }
 }

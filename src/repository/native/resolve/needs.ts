@@ -3,7 +3,7 @@ import { union, within, without } from '../../../core/archive.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { Segment } from '../../../core/native/chain.ts';
 import type { NativePoint } from '../../restorePoint.ts';
-import type { ManifestRef } from '../data/format.ts';
+import type { ManifestRef, NamedData } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import type { LogletRef } from '../location.ts';
 import type { MomentLog } from '../moments/moment.ts';
@@ -43,6 +43,13 @@ export function listArchivedNeeds(archive: LogArchive, logId: LogId, segment: Se
   if (ref === undefined) return [];
   const manifest = { key: archive.manifestKeyAt(logId, segment, ref), digest: ref.manifest };
   return ref.spans.map(({ from, to }) => ({ logId, logletId, from, to, manifest }));
+}
+
+/** Returns `undefined` unless this is a manifest which declares its segment completely stored. */
+export function toWholeNeed(logId: LogId, named: NamedData): Need | undefined {
+  if (named.kind !== 'segment') return undefined;
+  const { from, end: to, digest } = named.ref;
+  return { logId, logletId: named.logletId, from, to, manifest: { key: named.key, digest } };
 }
 
 /** Reduces a need to the given positions. */

@@ -1,12 +1,16 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { union } from '../../../core/archive.ts';
+import { ascending } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
+import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { ranges } from '../../../core/text.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
-import { describeProblem } from '../../checks/problem.ts';
+import { describeProblem, toMissing } from '../../checks/problem.ts';
+import { toPrefix } from '../inheritance/record.ts';
 import type { SnapshotRef } from '../snapshots/format.ts';
 import type { Piece } from './cover.ts';
+import { Cover } from './cover.ts';
 /** A range of positions that cannot be read. It has no `problem` if an operator has dismissed its entries. */
 export interface Hole extends Span {
   readonly problem?: ObjectProblem;
@@ -37,4 +41,29 @@ export function toReadError(logId: LogId, holes: readonly Hole[]): PortError {
     subject: `read ${key}`,
     message: `no intact object holds the positions ${ranges(union(holes))}`,
   });
+}
+
+interface GapCauses extends Pick<Resolution, 'lost' | 'manifestProblem'> {
+  /** The objects that a read has failed on, by key. */
+  readonly unreadable: ReadonlyMap<string, ObjectProblem>;
+}
+
+/** Divides a gap into holes, each with the object that is to blame for it. */
+export function explainGap(
+  own: LogletLocation,
+  gap: Span,
+  { manifestProblem, lost, unreadable }: GapCauses,
+): Hole[] {
+  const { logId } = own;
+  const cover = new Cover(gap);
+  cover.add(own, lost);
+  const named = cover.pieces.map(({ from, to, key, object }) => {
+    const held = `It held positions ${object.from} to ${object.to - 1n} of log ${logId}.`;
+    return { from, to, problem: unreadable.get(key) ?? toMissing(key, held) };
+  });
+  const unnamed = cover.gaps.map((span) => {
+    const absent = `No intact object holds position ${span.from} of log ${logId}.`;
+    return { ...span, problem: manifestProblem ?? toMissing(toPrefix(own), absent) };
+  });
+  return [...named, ...unnamed].sort((a, b) => ascending(a.from, b.from));
 }

@@ -1,8 +1,7 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { coverageOf, holds, within, without } from '../../../core/archive.ts';
-import { ascending } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
-import type { LogletId } from '../../../core/ids.ts';
+import type { LogId, LogletId } from '../../../core/ids.ts';
 import type { Entry } from '../../../core/native/chain.ts';
 import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -14,7 +13,7 @@ import type { ManifestRef } from '../data/format.ts';
 import { locateObject } from '../data/format.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { Recent } from '../data/recent.ts';
-import { toPrefix } from '../inheritance/record.ts';
+import { readOrigins } from '../lineage/graph.ts';
 import type { Origin } from '../lineage/origins.ts';
 import type { LogletRef } from '../location.ts';
 import type { LogletSpan } from '../moments/format.ts';
@@ -22,23 +21,26 @@ import type { SnapshotRef } from '../snapshots/format.ts';
 import { Assembler } from './assembler.ts';
 import type { Piece } from './cover.ts';
 import { Cover } from './cover.ts';
-import { DataIndex } from './dataIndex.ts';
+import { DataIndex, DataOutline } from './dataIndex.ts';
 import type { Need } from './needs.ts';
-import type { Hole, Resolution } from './resolution.ts';
+import { explainGap, type Hole, type Resolution } from './resolution.ts';
 import type { RestoredSpan } from './restoredLoglets.ts';
-import {
-  findProofOfKind,
-  isRestoredLoglet,
-  listRecordedRestores,
-  listRestoredSpans,
-} from './restoredLoglets.ts';
+import { findProofOfKind, isRestoredLoglet, listRestoredSpans } from './restoredLoglets.ts';
+
+/**
+ * - `decision`: a restore, a deletion or a verification depends on the answer. Every listing is complete.
+ * - `report`: `check` may rely on the catalogue, if the repository offers one.
+ * - `repair`: like `report`, but the objects of other clusters do not replace lost ones, so that a repair finds its work.
+ */
+export type Purpose = 'decision' | 'report' | 'repair';
+
 export interface ResolverOptions {
+  /** The default is `decision`. */
+  readonly purpose?: Purpose;
   /** The id of the cut that the needs belong to. */
   readonly cutId?: string;
   /** The entries in open batches, for a caller that only asks for holes. A restore unpacks the batches instead. */
   readonly listBatched?: () => Promise<readonly LogletSpan[]>;
-  /** Leaves out what other clusters hold in place of lost objects, so that a repair finds its work. */
-  readonly isOwnOnly?: boolean;
 }
 
 const INTACT: Resolution = { pieces: [], holes: [], lost: [] };
@@ -69,9 +71,9 @@ export class Resolver {
   readonly #logs = new Recent<string, DataIndex>(Infinity);
   readonly #restoredSpans = new Recent<LogletId, RestoredSpan[]>(Infinity);
   readonly #proofs = new Recent<LogletId, SnapshotRef | 'restored' | undefined>(Infinity);
-  readonly #restores = new Recent<void, Origin[]>(1);
+  readonly #restores = new Recent<void, Origin[] | undefined>(1);
   readonly #batched = new Recent<void, readonly LogletSpan[]>(1);
-  readonly #outline = new Recent<void, DataIndex>(1);
+  readonly #outline = new Recent<void, DataOutline>(1);
   #hasOutline = false;
   #manifestsLeft = MANIFESTS_PER_LISTING;
 
@@ -82,9 +84,12 @@ export class Resolver {
   }
 
   /** Lists all logs once. Call it after reading the cuts, because a cut is written after its objects. */
-  outline(): Promise<DataIndex> {
+  outline(): Promise<DataOutline> {
+    const { purpose = 'decision' } = this.#options;
     this.#hasOutline = true;
-    return this.#outline.get(undefined, () => DataIndex.outline(this.archive));
+    return this.#outline.get(undefined, () =>
+      purpose === 'decision' ? DataIndex.listAll(this.archive) : DataOutline.list(this.archive),
+    );
   }
 
   /** Returns a resolver with new listings. It keeps only the manifests that still exist, which never change. */
@@ -98,6 +103,21 @@ export class Resolver {
   /** Stops using an object that an earlier run has failed to read. */
   avoid(key: string): void {
     this.#unreadable.set(key, { key, state: 'damaged', problem: 'It could not be read.' });
+  }
+
+  /** Lists the keys of the objects that a read has found missing or damaged. */
+  listUnreadable(): string[] {
+    return [...this.#unreadable.keys()];
+  }
+
+  listLog(logId: LogId): Promise<DataIndex> {
+    return this.#list({ clusterId: this.archive.clusterId, logId });
+  }
+
+  /** Returns the need for a loglet's entries as they count now, after every dismissal so far. */
+  async toCurrentNeed(span: LogletRef & Span): Promise<Need> {
+    const { setAside } = (await this.listLog(span.logId)).get(span.logletId);
+    return { ...span, setAside };
   }
 
   /** Like `resolve`, but for many needs: it returns no pieces if the outline shows no sign of a problem. */
@@ -115,7 +135,7 @@ export class Resolver {
     const named = manifest && !('state' in manifest) ? coverageOf(manifest, need).used : [];
     const isUsable = (object: DataObject): boolean => {
       const key = locateObject(own, object);
-      return index.keys.has(key) && !this.#unreadable.has(key);
+      return index.exists(key) && !this.#unreadable.has(key);
     };
     const lost = named.filter((object) => !isUsable(object));
     const isDismissed = need.manifest === undefined && setAside !== (need.setAside ?? 0);
@@ -145,9 +165,23 @@ export class Resolver {
         cover.addAssembled(own, object);
 
     const holes = cover.gaps.flatMap((gap): Hole[] =>
-      isDismissed ? [gap] : this.#explain(own, gap, manifestProblem, unusable),
+      isDismissed
+        ? [gap]
+        : explainGap(own, gap, { manifestProblem, lost: unusable, unreadable: this.#unreadable }),
     );
     return { pieces: cover.pieces, holes, lost, manifestProblem, proof: usesProof ? proof : undefined };
+  }
+
+  /** Lists the manifest and the objects that a read of this need uses, or would use if one turned out to be damaged. */
+  async listKeys(need: Need): Promise<string[]> {
+    const { pieces, manifestProblem } = await this.resolve(need);
+    const keys = need.manifest && !manifestProblem ? [need.manifest.key] : [];
+    for (const { holder, object, isAssembled } of pieces)
+      if (isAssembled) keys.push(...(await this.#assembler.listSourceKeys(holder, object)));
+      else
+        for (const one of (await this.#list(holder)).listWithTwins(holder, object))
+          keys.push(locateObject(holder, one));
+    return keys;
   }
 
   /** Returns the entries of a piece of this need. If they cannot be read anywhere, it throws the piece's error. */
@@ -209,7 +243,7 @@ export class Resolver {
     if (!isPortError(entries)) return entries;
     const isMissing = entries.failure === 'notFound';
     // A merge may have replaced the object since it was listed.
-    if (isMissing && (await this.#list(holder)).keys.has(key)) this.#relist();
+    if (isMissing && (await this.#list(holder)).exists(key)) this.#relist();
     const problem = toSentence(entries.detail);
     if (!isMissing) this.damage.set(key, entries.detail);
     if (!isAssembled) this.#unreadable.set(key, { key, state: isMissing ? 'missing' : 'damaged', problem });
@@ -248,16 +282,16 @@ export class Resolver {
     if (!cover.isComplete) cover.skip(await this.#listBatched(own, setAside));
   }
 
-  async #list({ clusterId, logId }: LogletLocation): Promise<DataIndex> {
+  async #list({ clusterId, logId }: Omit<LogletLocation, 'logletId'>): Promise<DataIndex> {
     const isOwn = clusterId === this.archive.clusterId;
     const outline = isOwn && this.#hasOutline ? await this.outline() : undefined;
-    if (outline?.unlisted.length === 0) return outline;
+    if (outline instanceof DataIndex) return outline;
     return await this.#logs.get(`${clusterId} ${logId}`, async () => {
-      if (isOwn) return await DataIndex.listLog(this.archive, logId);
+      if (isOwn) return await DataIndex.listAll(this.archive, logId);
       // The objects that another cluster has inherited are no further copies.
       const { repository } = this.archive;
       const damage = await KnownDamage.read(repository, clusterId);
-      return await DataIndex.listLog(
+      return await DataIndex.listAll(
         { repository: damage.hideIn(repository.inheritances?.stored ?? repository), clusterId },
         logId,
       );
@@ -278,7 +312,7 @@ export class Resolver {
   }
 
   async #listOverlapping(holder: LogletLocation, span: Span): Promise<DataObject[]> {
-    if (this.#options.isOwnOnly && holder.clusterId !== this.archive.clusterId) return [];
+    if (this.#options.purpose === 'repair' && holder.clusterId !== this.archive.clusterId) return [];
     const overlaps = ({ from, to }: Span): boolean => from < span.to && span.from < to;
     // After a large loss, this test saves a search of all objects for each lost one.
     if (!(await this.#list(holder)).listHeld(holder.logletId).some(overlaps)) return [];
@@ -291,9 +325,12 @@ export class Resolver {
   }
 
   async #listRestoredSpans(loglet: LogletRef): Promise<RestoredSpan[]> {
-    if (this.#options.isOwnOnly) return [];
+    if (this.#options.purpose === 'repair') return [];
     const { repository, clusterId } = this.archive;
-    const all = await this.#restores.get(undefined, () => listRecordedRestores(repository));
+    // An account may be limited to the prefixes of some clusters.
+    const read = () =>
+      ignorePortError(() => readOrigins(repository, { includesUnrecorded: false }), 'denied');
+    const all = (await this.#restores.get(undefined, read)) ?? [];
     const restores = all.filter(({ source }) => source === clusterId);
     return await this.#restoredSpans.get(loglet.logletId, () =>
       listRestoredSpans(repository, restores, loglet),
@@ -319,7 +356,7 @@ export class Resolver {
   }
 
   async #readManifest(
-    index: DataIndex,
+    index: DataOutline,
     { key, digest }: ManifestRef,
   ): Promise<readonly DataObject[] | ObjectProblem> {
     const missing = toMissing(key, 'It lists the objects of a segment.');
@@ -331,26 +368,6 @@ export class Resolver {
       return manifest.failure === 'notFound' ? missing : { key, state: 'damaged', problem: manifest.detail };
     this.#manifests.set(key, manifest.objects);
     return manifest.objects;
-  }
-
-  #explain(
-    own: LogletLocation,
-    gap: Span,
-    manifestProblem: ObjectProblem | undefined,
-    lost: readonly DataObject[],
-  ): Hole[] {
-    const { logId } = own;
-    const cover = new Cover(gap);
-    cover.add(own, lost);
-    const named = cover.pieces.map(({ from, to, key, object }) => {
-      const held = `It held positions ${object.from} to ${object.to - 1n} of log ${logId}.`;
-      return { from, to, problem: this.#unreadable.get(key) ?? toMissing(key, held) };
-    });
-    const unnamed = cover.gaps.map((span) => {
-      const absent = `No intact object holds position ${span.from} of log ${logId}.`;
-      return { ...span, problem: manifestProblem ?? toMissing(toPrefix(own), absent) };
-    });
-    return [...named, ...unnamed].sort((a, b) => ascending(a.from, b.from));
   }
 
   #locate({ logId, logletId }: LogletRef): LogletLocation {

@@ -1,6 +1,6 @@
 import type { Span } from '../../../core/archive.ts';
 import { ignorePortError, PortError } from '../../../core/errors.ts';
-import type { ClusterId, LogId } from '../../../core/ids.ts';
+import type { LogId } from '../../../core/ids.ts';
 import { findSegment } from '../../../core/native/chain.ts';
 import type { Inheritance, LogletLocation } from '../../../core/native/inheritance.ts';
 import { LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
@@ -9,11 +9,11 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import { endOfPrefix } from '../../keyRange.ts';
 import type { Repository } from '../../repository.ts';
 import { listed } from '../../repository.ts';
-import { unlessSigned } from '../../signed/keyless.ts';
 import { dataPrefix, logletOfKey } from '../data/format.ts';
 import { isRecordKey, readInheritance, toLocation } from '../inheritance/record.ts';
+import { readLinks } from '../lineage/graph.ts';
 import type { Origin } from '../lineage/origins.ts';
-import { listRecords, readOrigin } from '../lineage/origins.ts';
+import { readOrigin } from '../lineage/origins.ts';
 import type { ArchiveLocation, LogletRef } from '../location.ts';
 import type { SnapshotRef } from '../snapshots/format.ts';
 import { documentRefs, newestFirst } from '../snapshots/read.ts';
@@ -22,22 +22,6 @@ export interface RestoredSpan extends Span {
   readonly holder: LogletLocation;
   /** The id of the cut that was restored. */
   readonly cutId: string;
-}
-
-/** Lists the restores that the repository has a record of. They include copies and unfinished restores. */
-export async function listRecordedRestores(repository: Repository): Promise<Origin[]> {
-  // An account may be limited to the prefixes of some clusters.
-  const ids = await ignorePortError(() => listRestoredIds(repository), 'denied');
-  const origins: Origin[] = [];
-  for (const clusterId of ids ?? []) {
-    const origin = await ignorePortError(() => readOrigin(repository, clusterId), 'denied');
-    if (origin !== undefined) origins.push(origin);
-  }
-  return origins;
-}
-
-async function listRestoredIds(repository: Repository): Promise<Set<ClusterId>> {
-  return new Set((await unlessSigned(listRecords(repository))).map(({ clusterId }) => clusterId));
 }
 
 /** Lists the spans of the source's loglets that a restore has put into the first loglet of one log. */
@@ -115,8 +99,8 @@ export async function listInheritances(
 ): Promise<Inheritance[]> {
   const stored = repository.inheritances?.stored ?? repository;
   const found: (Inheritance | undefined)[][] = [];
-  for (const clusterId of await listRestoredIds(repository)) {
-    const origin = await readOrigin(repository, clusterId);
+  for (const { clusterId, origin, failure } of await readLinks(repository)) {
+    if (failure !== undefined) throw failure;
     const prefixes = await TaskPool.each([...logIds], LOGS_AT_A_TIME, async (logId) => {
       const objects = `${dataPrefix(clusterId, logId)}objects/`;
       if (origin !== undefined) return [objects + restoredPrefix(origin.point.id, logId)];

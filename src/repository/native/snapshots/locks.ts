@@ -1,14 +1,14 @@
-import { coverageOf } from '../../../core/archive.ts';
-import { grouped, largest } from '../../../core/compare.ts';
-import { ignorePortError } from '../../../core/errors.ts';
-import type { ClusterId } from '../../../core/ids.ts';
+import { within } from '../../../core/archive.ts';
+import { largest } from '../../../core/compare.ts';
+import { type ClusterId, MAX_POSITION } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
-import { TaskPool, toArray } from '../../../system/concurrency.ts';
+import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { NativePoint } from '../../restorePoint.ts';
 import { listRetentionKeys } from '../../retentionPolicy.ts';
-import { objectKey, objectsIn } from '../data/format.ts';
 import { LogArchive } from '../data/logArchive.ts';
+import { listArchivedNeeds, listNeeds, type Need, narrowNeed } from '../resolve/needs.ts';
+import { Resolver } from '../resolve/resolver.ts';
 import {
   configPrefix,
   documentKey,
@@ -36,22 +36,18 @@ export async function lockNewestBackup(store: SnapshotStore): Promise<void> {
 
 /**
  * Extends the locks of the manifests and entries that a restore point lists. Call it before the point is
- * written.
+ * written, because a point must not stay locked for longer than the objects that it needs.
  */
 export async function lockPointData(
-  repository: Repository,
-  { cluster, logs }: Pick<NativePoint, 'cluster' | 'logs'>,
+  { repository, clusterId }: SnapshotStore,
+  logs: NativePoint['logs'],
 ): Promise<void> {
   const { locks } = repository;
   if (locks === undefined) return;
-  const archive = new LogArchive({ repository, clusterId: cluster.id });
+  const archive = new LogArchive({ repository, clusterId });
   const keys = [REPOSITORY_KEY];
-  for (const { logId, segments } of logs)
-    for (const { logletId, manifest } of segments) {
-      keys.push(manifest.key);
-      for (const object of (await archive.manifest(manifest.key, manifest.digest)).objects)
-        keys.push(objectKey(cluster.id, logId, logletId, object));
-    }
+  for (const log of logs)
+    for (const key of await listNeededKeys(openOwn(archive), listNeeds(log))) keys.push(key);
   await locks.extend(keys);
 }
 
@@ -90,30 +86,26 @@ async function listLogKeys(store: SnapshotStore, refs: readonly SnapshotRef[]): 
 /** Lists the manifests of the chain's segments, and the objects that hold its untrimmed entries. */
 async function listDataKeys(archive: LogArchive, chain: Chain): Promise<string[]> {
   const { logId, trimPoint, segments } = chain;
-  const byLoglet = grouped(await toArray(archive.names(logId)), ({ logletId }) => logletId);
-  const keys: string[] = [];
-  for (const { logletId, start, end, archive: archived } of segments) {
+  const resolver = openOwn(archive);
+  const index = await resolver.listLog(logId);
+  const needs = index.listWholeSegments(chain);
+  for (const segment of segments) {
+    const { logletId, start, end } = segment;
     if (end !== undefined && end <= trimPoint) continue;
-    const stored = byLoglet.get(logletId) ?? [];
-    const objects = objectsIn(stored);
-    const to = objects.map((object) => object.to).reduce(largest, start);
-    // Small objects that were merged into a larger one are left out, so that a prune can delete them.
-    const needed = new Set(coverageOf(objects, { from: largest(start, trimPoint), to }).used);
-    for (const named of stored) {
-      if (named.kind === 'object' || (named.kind === 'part' && named.digest !== archived?.manifest)) continue;
-      const digest = named.kind === 'segment' ? named.ref.digest : named.digest;
-      const manifest = await ignorePortError(
-        () => archive.manifest(named.key, digest),
-        'corrupt',
-        'notFound',
-      );
-      keys.push(named.key);
-      for (const object of manifest?.objects ?? []) if (object.to > trimPoint) needed.add(object);
-    }
-    // A needed object may be damaged, and have a twin with the same positions.
-    const spans = new Set([...needed].map(({ from, to }) => `${from} ${to}`));
-    for (const object of objects) if (spans.has(`${object.from} ${object.to}`)) needed.add(object);
-    for (const object of needed) keys.push(objectKey(archive.clusterId, logId, logletId, object));
+    const untrimmed = { from: largest(start, trimPoint), to: MAX_POSITION };
+    for (const need of listArchivedNeeds(archive, logId, segment))
+      needs.push(...narrowNeed(need, [untrimmed]));
+    for (const span of within(untrimmed, index.listHeld(logletId)))
+      needs.push(await resolver.toCurrentNeed({ logId, logletId, ...span }));
   }
-  return [...new Set(keys)];
+  return await listNeededKeys(resolver, needs);
+}
+
+/** A backup stores the entries again that only another cluster has, so that cluster's objects need no lock. */
+function openOwn(archive: LogArchive): Resolver {
+  return new Resolver(archive, { purpose: 'repair' });
+}
+
+async function listNeededKeys(resolver: Resolver, needs: readonly Need[]): Promise<string[]> {
+  return [...new Set((await TaskPool.each(needs, 1, (need) => resolver.listKeys(need))).flat())];
 }

@@ -68,22 +68,22 @@ test('the damaged batch of a killed follower is no finding once there is a new m
   expect(await site.codes()).toEqual([]);
 });
 
-test('no restorable range bridges a period that has lost its marker', async () => {
+test('a period that has lost its marker stays restorable', async () => {
   const site = await RestoredSite.start();
   await site.archive('a');
   await site.compact();
-  const lost = Date.parse(await site.archive('b'));
+  const time = await site.archive('b');
+  const before = await checkMoments(site.open().archive);
   const marker = (await site.listArchiveKeys(site.configured)).findLast((key) => key.endsWith('.open'));
   await site.world.repository.delete(marker);
   site.killFollower();
-  const problems = [{ key: marker, state: 'missing' }];
-  expect((await assess(site.open().cluster)).archive?.problems).toMatchObject(problems);
+  expect(await checkMoments(site.open().archive)).toEqual(before);
 
   await site.archive('c');
   const checked = await checkMoments(site.open().archive);
-  expect(checked.problems).toMatchObject(problems);
-  expect(checked.restorable.map(({ until }) => until < lost)).toEqual([true, false]);
-  expect(checked.restorable[1].from).toBeGreaterThan(lost);
+  expect(checked.problems).toEqual([]);
   expect((await assess(site.open().cluster)).archive?.restorable).toEqual(checked.restorable);
   expect(await site.codes()).toEqual([]);
+  site.lose();
+  expect(await site.restore(time)).toBe('ab');
 });

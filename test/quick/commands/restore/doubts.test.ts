@@ -325,18 +325,18 @@ describe('damage', () => {
     expect(await site.restore('latest', ACCEPTED)).toBe('a');
   });
 
-  test('batches whose period has lost its marker need a consent', async () => {
+  test.each([
+    ['the only period', false],
+    ['a later period', true],
+  ])('the batches of %s need no consent if its marker is lost', async (_, isLater) => {
     const site = await RestoredSite.start();
-    const time = await site.archive('a');
-    await site.compact();
-    const later = await site.archive('b');
+    await site.archive('a');
+    if (isLater) await site.compact();
+    await site.archive('b');
     await site.world.repository.delete((await listKeys(site, '.open')).at(-1));
-    const copy = await site.beside();
-    await expectDoubt(copy, 'latest', 'lost its marker');
-    await expectNoDoubt(copy, time);
-    site.killFollower();
-    await site.archive('c');
-    await expectDoubt(copy, later, 'lost its marker');
+    site.lose();
+    await expectNoDoubt(site);
+    expect(await site.restore()).toBe('ab');
   });
 
   test('a period that a follower begins during the plan causes no doubt', async () => {

@@ -430,14 +430,15 @@ test('verifies an object before using it in a restore, even if it was added afte
     key,
     Uint8Array.from(sound, (byte, index) => (index === sound.length - 1 ? byte ^ 1 : byte)),
   );
-  const apply = async () => {
-    const { journal } = memoryJournal({ runId: 'run', clock: scene.world.clock });
-    // `seen` creates a new archive, which has not cached anything.
-    await applyRestore({ ...seen(scene.world), plan, journal });
-  };
-  await expect(apply()).rejects.toMatchObject({ code: 'E_PLAN_OUT_OF_DATE' });
-  await repository.put(key, sound);
-  await apply();
+  const { journal } = memoryJournal({ runId: 'run', clock: scene.world.clock });
+  // `seen` creates a new archive, which has not cached anything.
+  const { cluster, archive } = seen(scene.world);
+  await applyRestore({ cluster, archive, plan, journal });
+  const segment = (await cluster.metaStore.get(LOG)).segments.find((one) => one.logletId === logletId);
+  const manifestKey = archive.manifestKeyAt(LOG, segment, segment.archive);
+  const { objects } = await archive.manifest(manifestKey, segment.archive.manifest);
+  expect(objects).toHaveLength(entries.length);
+  expect(objects).not.toContainEqual(larger);
   expect(await read(scene, { to: 6n })).toEqual(scene.all.slice(0, 6));
 });
 

@@ -26,7 +26,8 @@ export const restorePlanSchema = z.strictObject({
   /** The version of the chain that the plan is based on. */
   version: versionSchema,
   generation: generationSchema,
-  repository: z.strictObject({ url: z.string(), repositoryId: z.string() }),
+  /** The id is null if the repository has lost it. The restore then assigns a new one. */
+  repository: z.strictObject({ url: z.string(), repositoryId: z.string().nullable() }),
   /** `whole`: all missing positions are restored. `partial`: the positions in `left` stay missing. */
   verdict: z.enum(['whole', 'partial', 'nothing held']),
   segments: z.array(restoredSegmentSchema),
@@ -51,7 +52,7 @@ export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
 interface RestorePlanInput {
   readonly cluster: { readonly id: ClusterId; readonly name: string };
   readonly chain: Chain;
-  readonly repository: { readonly url: string; readonly repositoryId: string };
+  readonly repository: { readonly url: string; readonly repositoryId: string | null };
   readonly isSigned: boolean;
   readonly segments: readonly SegmentInNeed[];
   /**

@@ -20,9 +20,10 @@ import { refuseByDecision } from '../../../../plans/flow.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
 import { planner } from '../../../../plans/steps.ts';
 import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
-import { repositoryIdentity } from '../../../../repository/identity.ts';
+import { clustersIn, repositoryIdentity } from '../../../../repository/identity.ts';
 import { withoutProbes } from '../../../../repository/limited.ts';
 import { viewWithBatches } from '../../../../repository/native/moments/batchedEntries.ts';
+import { Resolver } from '../../../../repository/native/resolve/resolver.ts';
 import type { NativePlanKind } from '../../../shared/planTarget.ts';
 import { applyRestore, restoreSteps } from './apply.ts';
 import { draftRestore, isHelped, type RestorePlan } from './draft.ts';
@@ -135,14 +136,14 @@ export async function observeAndPlan(
   const log = state.logs.find((one) => one.logId === logId);
   if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
   const { url, signed } = archive.repository;
-  const repositoryId = await repositoryIdentity(archive.repository);
-  if (repositoryId === undefined)
+  const repositoryId = (await repositoryIdentity(archive.repository)) ?? null;
+  if (repositoryId === null && (await clustersIn(archive.repository)).length === 0)
     throw refusal('E_CONFIG', {
       message: `${url} was never used as a repository, and is empty.`,
       hint: 'Check the address of the repository.',
     });
   const segments = await findSegmentsInNeed(
-    await viewWithBatches(archive, logId),
+    new Resolver(await viewWithBatches(archive, logId)),
     { ...log, register },
     cluster.reporter,
   );

@@ -9,6 +9,7 @@ import { formatTime } from '../../../../core/moment.ts';
 import { isRestoredFrom } from '../../../../core/native/restorePoint.ts';
 import { listed, listOf, logsText } from '../../../../core/text.ts';
 import { type Cluster, requireArchive } from '../../../../engines/native/cluster.ts';
+import { eachLog } from '../../../../engines/native/manyLogs.ts';
 import { readAllRegisters } from '../../../../engines/native/observe/observePoint.ts';
 import { findExactCut } from '../../../../engines/native/restore/cuts.ts';
 import { admitStores, observeEmptyServers } from '../../../../engines/native/restore/emptyServers.ts';
@@ -18,6 +19,7 @@ import { observeRestore } from '../../../../engines/native/restore/observeRestor
 import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import { openCut } from '../../../../engines/native/restore/openCut.ts';
 import { proveMayRestore } from '../../../../engines/native/restore/placeRestored.ts';
+import { resolveLog } from '../../../../engines/native/restore/readCut.ts';
 import type { PlannedRestore, Restoring } from '../../../../engines/native/restore/recordRestore.ts';
 import {
   beginRestore,
@@ -194,6 +196,7 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
       point: { ...input.point, logs: readable },
       goal,
       servers,
+      onUnreadable: (key, error) => stopAtDamage(input, key, error),
     };
   };
   let isAttached: boolean | undefined;
@@ -202,17 +205,16 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
     return isAttached;
   };
   const copy = async (input: PointApply): Promise<void> => {
-    if (await attaches(input)) return;
+    if (await attaches(input)) return await assertResolved(toRefill(input, 'attach'));
     if (appendFirst)
       input.cluster.reporter.warn(
         '--append-first needs write access to the repository, so the history is copied first.',
       );
-    const onUnreadable = (key: string, error: PortError) => stopAtDamage(input, key, error);
     const assertWanted = () => enterStage(toRestoring(input), 'copying');
     try {
       await assertWanted();
       await refillLogs(
-        { ...toRefill(input, 'copy'), assertWanted, onUnreadable, sizes: missing },
+        { ...toRefill(input, 'copy'), assertWanted, sizes: missing },
         copySteps,
         (step, refill) => runSteps([step], { ...input, refill }),
       );
@@ -276,6 +278,13 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
     ],
     result: () => problems.optional ?? [],
   };
+}
+
+/** Once a log is open, no other moment can be restored. A loss since the plan must therefore be found before that. */
+async function assertResolved({ cluster, point, resolver, onUnreadable }: RefillRequest): Promise<void> {
+  const opened = new Set(await cluster.metaStore.list());
+  const closed = point.logs.filter(({ logId }) => !opened.has(logId));
+  await eachLog(closed, async (log) => void (await resolveLog(resolver, log, onUnreadable)));
 }
 
 async function stopAtDamage(input: PointApply, key: string, cause: PortError): Promise<never> {

@@ -8,14 +8,10 @@ import type { ClusterProgress, Restore } from '../../../../core/native/lineage/l
 import { ClusterLineage } from '../../../../core/native/lineage/lineage.ts';
 import { listOf, momentText, plural } from '../../../../core/text.ts';
 import { loadConfig } from '../../../../repository/identity.ts';
+import { readOrigins } from '../../../../repository/native/lineage/graph.ts';
 import type { Origin } from '../../../../repository/native/lineage/origins.ts';
 import type { MeasuredBackups } from '../../../../repository/native/lineage/restores.ts';
-import {
-  listGrowth,
-  measureBackups,
-  readOrigins,
-  sumEnds,
-} from '../../../../repository/native/lineage/restores.ts';
+import { listGrowth, measureBackups, sumEnds } from '../../../../repository/native/lineage/restores.ts';
 import { newestFirst } from '../../../../repository/native/moments/moments.ts';
 import { listRecentPeriods, readBatch } from '../../../../repository/native/moments/periods.ts';
 import { loggedIds } from '../../../../repository/native/snapshots/read.ts';

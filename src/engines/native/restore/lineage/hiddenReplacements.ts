@@ -1,15 +1,14 @@
-import { grouped } from '../../../../core/compare.ts';
-import { ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
+import { ignorePortError } from '../../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../../core/ids.ts';
 import type { Restore } from '../../../../core/native/lineage/lineage.ts';
 import { ClusterLineage } from '../../../../core/native/lineage/lineage.ts';
 import { mayBeRestored, restoredPrefix } from '../../../../core/native/restorePoint.ts';
 import { endOfPrefix } from '../../../../repository/keyRange.ts';
 import { dataPrefix, logletOfKey } from '../../../../repository/native/data/format.ts';
-import { listRecords, readRecord } from '../../../../repository/native/lineage/origins.ts';
+import { readLinks } from '../../../../repository/native/lineage/graph.ts';
+import type { RecordRef } from '../../../../repository/native/lineage/origins.ts';
 import type { ArchiveLocation } from '../../../../repository/native/location.ts';
 import type { Repository } from '../../../../repository/repository.ts';
-import { unlessSigned } from '../../../../repository/signed/keyless.ts';
 import { viewUntrusted } from '../../../../repository/signed/untrusted.ts';
 import { toArray } from '../../../../system/concurrency.ts';
 import type { UnusableCuts } from '../unusableCuts.ts';
@@ -35,15 +34,15 @@ export async function listUntrustedReplacements(
   const view = viewUntrusted(repository);
   if (view === undefined) return [];
   const claimed: Restore[] = [];
-  for (const [ref] of grouped(await listRecords(view), (one) => one.clusterId).values()) {
-    if (ref?.kind !== 'replacement') continue;
-    const origin = await ignoreDrError(() => ignorePortError(() => readRecord(view, ref), 'denied'));
-    if (origin !== undefined) claimed.push({ ...origin, ...origin.intent });
-    else if (cut !== undefined && (await hasRestoredLoglet(view, ref.clusterId, cut))) {
+  for (const { clusterId: restored, origin } of await readLinks(view, {
+    isWanted: ({ kind }) => kind === 'replacement',
+  })) {
+    if (origin?.intent !== undefined) claimed.push({ ...origin, ...origin.intent });
+    else if (cut !== undefined && (await hasRestoredLoglet(view, restored, cut))) {
       const replaces = [{ clusterId, lastAt: 0 }];
       const point = { id: cut.id, at: 0 };
       claimed.push({
-        clusterId: ref.clusterId,
+        clusterId: restored,
         source: clusterId,
         point,
         restoredAt: 0,
@@ -85,8 +84,9 @@ export async function listLostLinks(
     ...new ClusterLineage(restores).listConnected(clusterId),
     ...restores.flatMap((restore) => [restore.clusterId, restore.source]),
   ]);
-  const refs = await ignorePortError(() => unlessSigned(listRecords(repository)), 'denied');
-  const records = grouped(refs ?? [], (ref) => ref.clusterId);
+  const isWanted = (newest: RecordRef): boolean => !known.has(newest.clusterId);
+  const links = await ignorePortError(() => readLinks(repository, { isWanted }), 'denied');
+  const records = new Map(links?.map((link) => [link.clusterId, link.records]));
   const found: UnusableCuts[][] = [];
   for (const id of new Set([...records.keys(), ...sameNamed])) {
     const location = { repository, clusterId: id };

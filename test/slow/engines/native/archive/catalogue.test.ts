@@ -11,7 +11,7 @@ import { readCatalogue, withCatalogue } from '../../../../../src/repository/nati
 import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
 import { reportArchive } from '../../../../../src/repository/native/moments/check.ts';
 import { listHeldSpans, listLoglet } from '../../../../../src/repository/native/moments/stored.ts';
-import { DataIndex } from '../../../../../src/repository/native/resolve/dataIndex.ts';
+import { DataOutline } from '../../../../../src/repository/native/resolve/dataIndex.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
 import { SMALL_PAGES, startAgedSite } from '../../../../support/agedSite.ts';
 import { CLUSTER_ID, payloads } from '../../../../support/cluster.ts';
@@ -190,7 +190,7 @@ test.each(['objects', 'indexes'])('known damage of catalogued %s counts at once'
 test('the background check reads the catalogued objects within its budget', async () => {
   const { repository, objects, openView, site } = await startCatalogued();
   for (const key of objects) await repository.put(key, Buffer.from('rotten'));
-  const check = await DataIndex.outline({ repository: openView().repository, clusterId: CLUSTER_ID });
+  const check = await DataOutline.list({ repository: openView().repository, clusterId: CLUSTER_ID });
   const damage = new KnownDamage(repository);
   const reader = new ContentReader({ ...site.open().cluster, repository, damage });
   const read = () => reader.read(check, 10 * 64 * 1024, new AbortController().signal);
