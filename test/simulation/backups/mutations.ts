@@ -47,8 +47,8 @@ export const BACKUP_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'backup: a restore counts an object without reading it',
-    'isIntact.set(object, await archive.isIntact(logId, logletId, object));',
-    'isIntact.set(object, true);',
+    'const { pieces } = await resolver.verify(need, () => true,',
+    'const { pieces } = await resolver.verify(need, () => false,',
   ),
   mutation(
     'backup: a retirement counts an object without reading it',

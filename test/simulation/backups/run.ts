@@ -13,6 +13,7 @@ import { appendToAll, runRoutine, takeBackup, takePoint } from './routine.ts';
 import { findSequence } from './sequences.ts';
 import { Site } from './site.ts';
 import { runAppendFirst } from './sites/appendFirst.ts';
+import { runDeletions } from './sites/generations/deletions.ts';
 import { runGenerations } from './sites/generations/run.ts';
 import { runSites } from './sites/run.ts';
 import { BackupWorld } from './world.ts';
@@ -20,9 +21,10 @@ import { BackupWorld } from './world.ts';
 /**
  * `backups` follows one cluster at a time. In `sites`, several clusters share the repository. `aged` catalogues
  * and merges the archive in every seed, which `backups` does in every tenth. In `append-first`, accidents strike
- * while a restore is copying. `generations` is the second history of each seed of `sites`, by itself.
+ * while a restore is copying. `generations` is the second history of each seed of `sites`, by itself. In
+ * `deletions`, the bucket loses objects after such a history, and every kind of restore checks the reports.
  */
-export const BACKUP_PROFILES = ['backups', 'sites', 'aged', 'append-first', 'generations'];
+export const BACKUP_PROFILES = ['backups', 'sites', 'aged', 'append-first', 'generations', 'deletions'];
 const EVENT_LIMIT = 200_000;
 
 interface BackupRun extends RunReport {
@@ -54,7 +56,9 @@ export async function runBackupSeed(
 
 async function runHistory(seed: number, told: boolean, profile: string): Promise<BackupRun> {
   const run =
-    { sites: runSites, 'append-first': runAppendFirst, generations: runGenerations }[profile] ?? live;
+    { sites: runSites, 'append-first': runAppendFirst, generations: runGenerations, deletions: runDeletions }[
+      profile
+    ] ?? live;
   const hasSeveralSites = run !== live;
   const isAged = profile === 'aged' || (profile === 'backups' && seed % 10 === 8);
   const world = new BackupWorld(seed, told, { hasSeveralSites, isAged });

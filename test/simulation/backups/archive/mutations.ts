@@ -125,7 +125,7 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
     profiles: ['aged'],
     edits: [
       {
-        code: 'await filterReplaced(archive, loglet, covered, listed)',
+        code: 'await filterReplaced(archive, whole, covered, [...trimmed, ...surplus].map(toKey))',
         instead: 'unlisted.filter(isDuplicate)',
       },
       { code: 'grouped(unlisted,', instead: 'grouped(unlisted.filter((object) => !isDuplicate(object)),' },

@@ -122,4 +122,29 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     ],
     ['the entries of open batches are inherited', '!isAssembled && !unpacked.has(key)', '!isAssembled'],
   ].map(([name, code, instead]) => mutation(name, code, instead, 'append-first')),
+  {
+    name: 'deletions: the copy of an inherited object is unreadable without the record',
+    profiles: ['deletions'],
+    edits: [
+      {
+        code: 'object, toBuffer(stored))',
+        instead:
+          'object, toBuffer(stored), await this.repository.inheritances?.find({ clusterId: this.clusterId, logId, logletId }))',
+      },
+      { code: 'mayBeRestored(own.logletId) ? readAuthor', instead: 'arguments[3] ? readAuthor' },
+    ],
+  },
+  mutation(
+    'only a marker or an index shows a period',
+    '[...named.keys(), ...batches.keys()]',
+    'named.keys()',
+    'deletions',
+  ),
+  mutation(
+    'the restore of one log reads only its own objects',
+    'const { pieces } = await resolver.verify(need, () => true,',
+    `resolver = new resolver.constructor(resolver.archive, { purpose: 'repair' });
+    const { pieces } = await resolver.verify(need, () => true,`,
+    'deletions',
+  ),
 ];

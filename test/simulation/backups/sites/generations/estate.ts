@@ -68,6 +68,8 @@ export interface Estate {
   readonly backups: Backup[];
   /** The keys from before each rotation, which an operator may still find in a safe. */
   readonly staleKeys: Keyring[];
+  /** Whether a report's promise is checked with every kind of restore, instead of the default one. */
+  triesEveryRestore?: boolean;
   /** The name of the current step. */
   step: string;
   /** A step has failed, so the operator's view no longer describes the clusters. */

@@ -48,6 +48,16 @@ export class ObjectStore {
     return this.#sorted.filter((name) => name.startsWith(prefix));
   }
 
+  findTime(name: string): number {
+    return this.#find(name).storedAt;
+  }
+
+  /** Undoes every change since `earlier` was copied. */
+  revertTo(earlier: ObjectStore): void {
+    this.#objects = new Map(earlier.#objects);
+    this.#sorted = undefined;
+  }
+
   rot(name: string): void {
     const object = this.#objects.get(name);
     const bytes = object.bytes.map((byte, index) => (index === object.bytes.length - 2 ? byte + 1 : byte));

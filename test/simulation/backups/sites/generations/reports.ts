@@ -1,5 +1,6 @@
 import { includes } from '../../record.ts';
 import { check, type Estate, type Generation, listRetained } from './estate.ts';
+import { findFailedRestore } from './everyRestore.ts';
 import { type Access, assess, run } from './product.ts';
 import { findDifference, rehearse, requestExactly, toSelector } from './restores.ts';
 
@@ -30,7 +31,10 @@ const checkAssess: Report = async (estate, cluster, access) => {
   // A listing cannot show that an object has rotted.
   if (access.store.hasUnseenRot) return;
   if (ifAllLost !== undefined && ifAllLost.restorableAt !== null) {
-    const restored = await rehearse(estate, access, { config: cluster.site, to: 'latest', history: cluster });
+    // If assess reports that the later moments are damaged, its loss is that of the time which it names.
+    const isEarlier = findings.some(({ code }) => code === 'ARCHIVE_DAMAGED');
+    const to = isEarlier ? toSelector({ at: ifAllLost.restorableAt }) : 'latest';
+    const restored = await rehearse(estate, access, { config: cluster.site, to, history: cluster });
     const lost = cluster.listReadable().filter((entry) => !includes(restored.found ?? [], entry)).length;
     const problem =
       findDifference(restored, cluster, { at: Infinity, owed: [] }) ??
@@ -94,7 +98,9 @@ async function checkClaims(estate: Estate, access: Access, verb: string, claims)
   const samples = listRetained(estate).length < estate.backups.length ? 2 : 1;
   for (const claim of estate.sampler.some(claims, samples)) {
     const restored = await rehearse(estate, access, requestExactly(claim));
-    const problem = findDifference(restored, claim.cluster, claim);
+    const problem =
+      findDifference(restored, claim.cluster, claim) ??
+      (estate.triesEveryRestore ? await findFailedRestore(estate, access, claim) : undefined);
     const subject = `${toSelector(claim)} of ${claim.cluster.label}`;
     check(estate, RESTORABLE, problem && `${verb} offers ${subject}, but ${problem}`);
   }

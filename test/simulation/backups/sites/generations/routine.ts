@@ -27,13 +27,15 @@ interface Following {
   readonly checksForMs?: number;
   /** Happens once the follower has reported its health. */
   readonly meanwhile?: () => Promise<unknown>;
+  /** The bucket gets nothing of what the follower writes when it is stopped, so its period stays open. */
+  readonly isKilled?: boolean;
 }
 
 /** Runs the follower until it reports health. No follower runs in between, so that days can pass at no cost. */
 export async function archive(
   estate: Estate,
   cluster: Generation,
-  { checksForMs, meanwhile }: Following = {},
+  { checksForMs, meanwhile, isKilled }: Following = {},
 ) {
   const { world } = estate;
   const follower = follow(cluster.site, checksForMs ? { verifyEvery: '1s' } : {});
@@ -47,7 +49,9 @@ export async function archive(
   await awaitHealth();
   const isHealthy = follower.isHealthy();
   const at = world.scheduler.now;
+  const before = isKilled && estate.access.store.copy();
   const { error } = await follower.stop();
+  if (before) estate.access.store.revertTo(before);
   if (!isHealthy && (await replaceLostPoint(estate, cluster))) return await archive(estate, cluster);
   const problem = isHealthy
     ? undefined

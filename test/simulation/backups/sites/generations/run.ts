@@ -7,13 +7,15 @@ import { ObjectStore } from './objectStore.ts';
 import { Access } from './product.ts';
 import { work } from './routine.ts';
 import { checkRules } from './rules.ts';
-import { chooseScript, DESTRUCTIVE, STEPS } from './scripts.ts';
+import { chooseScript, DESTRUCTIVE, type Script, STEPS } from './scripts.ts';
 import { NAME } from './successions.ts';
 
-/** Runs a history of restores, maintenance and accidents on one repository, and checks the rules after each step. */
-export async function runGenerations(world: BackupWorld): Promise<void> {
+/** Starts production on an empty repository. */
+export async function openEstate(
+  world: BackupWorld,
+  { isSigned, hasLocks }: Omit<Script, 'steps'>,
+): Promise<Estate> {
   const { seed, scheduler } = world;
-  const { steps, isSigned, hasLocks } = chooseScript(world);
   const keys = isSigned ? { trusted: [deriveSigningKey(`${seed}/0`)], identity: 1 } : undefined;
   const access = new Access(new ObjectStore(scheduler, hasLocks), keys);
   world.note(
@@ -23,7 +25,7 @@ export async function runGenerations(world: BackupWorld): Promise<void> {
   const site = new Site(world, access as never);
   site.name = NAME;
   await site.createLogs();
-  const estate: Estate = {
+  return {
     world,
     access,
     sampler: new Rng(seed, 'samples'),
@@ -35,6 +37,12 @@ export async function runGenerations(world: BackupWorld): Promise<void> {
     step: 'the first backup',
     isOver: false,
   };
+}
+
+/** Runs a history of restores, maintenance and accidents on one repository, and checks the rules after each step. */
+export async function runGenerations(world: BackupWorld): Promise<void> {
+  const { steps, ...repository } = chooseScript(world);
+  const estate = await openEstate(world, repository);
   await work(estate);
   for (const [index, name] of steps.entries()) {
     if (estate.isOver) return;

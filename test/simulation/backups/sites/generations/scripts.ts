@@ -35,6 +35,7 @@ const archiveProduction: Step = (estate) => archive(estate, estate.production);
 export const STEPS = {
   work,
   append: appendOnly,
+  'kill the follower': inTurn(appendOnly, (estate) => archive(estate, estate.production, { isKilled: true })),
   'name a point': namePoint,
   trim,
   'work days later': inTurn(waitDays, work),
@@ -68,12 +69,12 @@ export const STEPS = {
   'rot an object before a merge': rotBeforeMerge,
 } satisfies Record<string, Step>;
 
-type StepName = keyof typeof STEPS;
+export type StepName = keyof typeof STEPS;
 
 /** After these steps, the checks restore every retained backup instead of a sample. */
 export const DESTRUCTIVE = /^(prune|merge|rotate the key)/;
 
-interface Script {
+export interface Script {
   readonly steps: readonly StepName[];
   readonly isSigned: boolean;
   readonly hasLocks: boolean;
@@ -156,12 +157,17 @@ const DRAWN: readonly StepName[] = [
   'rot an object',
 ];
 
-export function chooseScript({ seed, rng }: BackupWorld): Script {
+export function drawSteps({ rng }: BackupWorld, length: number): StepName[] {
+  return Array.from({ length }, () => rng.pick(DRAWN));
+}
+
+export function chooseScript(world: BackupWorld): Script {
+  const { seed, rng } = world;
   const first = rng.pick<StepName>(['restore', 'restore', 'change the site', 'make a copy']);
   return {
     isSigned: rng.chance(0.6),
     hasLocks: rng.chance(0.3),
-    steps: [first, ...Array.from({ length: rng.between(3, 5) }, () => rng.pick(DRAWN))],
+    steps: [first, ...drawSteps(world, rng.between(3, 5))],
     ...SEQUENCES[seed % SEQUENCE_EVERY],
   };
 }
