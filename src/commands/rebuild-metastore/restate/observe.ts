@@ -39,7 +39,10 @@ export async function observeForRebuild(
     deps.cluster,
     await observeRestate(deps, { ...extra, backedUpEnds: backedUp?.ends }, remains),
   );
-  const split = observed.store.kind === 'builtin' ? findSplitStore(observed.store.health) : undefined;
+  const split =
+    observed.store.kind === 'builtin'
+      ? findSplitStore(observed.store.health, observed.evidence.sets)
+      : undefined;
   if (split !== undefined)
     throw refusal('E_CONTRADICTION', { message: split.message, hint: 'Then run `vlog-dr assess`.' });
   const ignoredRegisters = await findIgnoredRegisters(deps.cluster, observed);

@@ -60,7 +60,8 @@ export async function assessOnce(
   ]);
   const { evidence, store } = observation;
   // With two stores, every other check would describe only the one that happens to answer.
-  const split = store.kind === 'builtin' ? findSplitStore(store.health) : undefined;
+  const split =
+    store.kind === 'builtin' ? findSplitStore(store.health, observation.evidence.sets) : undefined;
   const notServing =
     (split && [split]) ??
     (await findUnfinishedRecovery(context, observation)) ??

@@ -4,6 +4,8 @@ import { describeIgnored, mayBeOverwritten } from '../../../restate/application/
 import { RESUME_FLAG } from '../../../restate/application/subscriptions.ts';
 import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
+import { findHeldLogs } from '../../../restate/nodes/inspection.ts';
+import type { FoundSet } from '../../../restate/sets.ts';
 import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts';
 import { inflect, listed, listOf, plural } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
@@ -68,7 +70,11 @@ export function reportUnfinishedRebuild(): Finding {
 }
 
 /** Reports nodes that run two built-in stores side by side. */
-export function findSplitStore({ members }: Pick<RestateState['metaStore'], 'members'>): Finding | undefined {
+export function findSplitStore(
+  { members }: Pick<RestateState['metaStore'], 'members'>,
+  sets: readonly FoundSet[],
+): Finding | undefined {
+  if (hasForeignHold(sets)) return { code: 'METASTORE_SPLIT', message: FOREIGN_HOLD };
   if (!isSplit({ members })) return undefined;
   const stores = [...grouped(members, ({ clusterId }) => clusterId)].map(
     ([leader, own]) => `${listed(own.map(({ id }) => id))} with the leader ${leader}`,
@@ -79,6 +85,22 @@ export function findSplitStore({ members }: Pick<RestateState['metaStore'], 'mem
     'replicated-metadata-server.RUN.old in place of replicated-metadata-server, and start them. After a rebuild, ' +
     'stop the nodes that have returned, move their replicated-metadata-server aside, and start them.';
   return { code: 'METASTORE_SPLIT', message };
+}
+
+const FOREIGN_HOLD =
+  'An interrupted rebuild has created a new metadata store, and nodes have returned with the old one. They have ' +
+  'learned of the logs that the rebuild holds, so a write to their store would end those logs at a wrong position. ' +
+  'Stop every node. On the nodes that the rebuild restarted, put replicated-metadata-server.RUN.old in place of ' +
+  'replicated-metadata-server. Then start all nodes. No record is lost.';
+
+/** Nodes pass chains on to each other, whichever store they use. The node with the other store may have crashed since. */
+function hasForeignHold(sets: readonly FoundSet[]): boolean {
+  const stored = sets.find(({ source }) => source === 'store');
+  const version = stored?.chains?.version;
+  if (version === undefined || findHeldLogs(stored).length > 0) return false;
+  return sets.some(
+    (set) => set.source === 'cache' && (set.chains?.version ?? 0) > version && findHeldLogs(set).length > 0,
+  );
 }
 
 const metaStoreUnreachable: Check<RestateState> = (state) => {
