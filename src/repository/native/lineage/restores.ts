@@ -1,5 +1,6 @@
 import type { Span } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
+import { DrError } from '../../../core/errors.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
 import type { ClusterProgress } from '../../../core/native/lineage/lineage.ts';
 import { isReplacing } from '../../../core/native/lineage/lineage.ts';
@@ -31,7 +32,9 @@ export async function findReplacement(
 ): Promise<RecordedOrigin | undefined> {
   const isWanted = ({ kind, key, clusterId: restored }: RecordRef): boolean =>
     kind === 'replacement' && restored !== clusterId && !unrelated.has(key);
-  for (const { origin, records } of await readLinks(repository, { isWanted })) {
+  for (const { origin, records, failure } of await readLinks(repository, { isWanted })) {
+    // A record of a newer release may concern this cluster.
+    if (failure instanceof DrError) throw failure;
     const intent = origin?.intent;
     if (origin && intent && isReplacing(intent, clusterId)) return { ...origin, intent };
     for (const { key } of records) unrelated.add(key);
