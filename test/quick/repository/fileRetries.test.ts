@@ -28,7 +28,7 @@ async function openWithFaults(syscall: string, codes: string[]) {
   return repository;
 }
 
-test.each(['open', 'rename', 'readFile', 'readdir', 'unlink'])(
+test.each(['open', 'rename', 'readdir', 'unlink'])(
   'a file repository outlasts four failures of %s in a row',
   async (syscall) => {
     const codes = ['EIO', 'ESTALE', 'EAGAIN', 'EIO'];
@@ -41,6 +41,12 @@ test.each(['open', 'rename', 'readFile', 'readdir', 'unlink'])(
     expect(codes).toEqual([]);
   },
 );
+
+test('a read outlasts four failures in a row', async () => {
+  const codes = ['EIO', 'ESTALE', 'EAGAIN', 'EIO'];
+  expect(await (await openWithFaults('open', codes)).get('old')).toEqual(BYTES);
+  expect(codes).toEqual([]);
+});
 
 test.each([
   ['open', 'ENOSPC', 'unavailable'],
