@@ -28,7 +28,7 @@ export function limitsPage(): string {
         'A configuration, a playbook or an answers file',
         `${size(limit.yamlBytes)}, within the [limits of YAML](#formats)`,
       ],
-      ['A token, a password, a certificate or a key', size(limit.secretBytes)],
+      ['A token, a password, a certificate, a key or the configured `kubeconfig`', size(limit.secretBytes)],
       ['A line for `log append --exported`', size(limit.exportedLineBytes)],
       [
         'Any other file, such as a plan, a cached chain or a journal',

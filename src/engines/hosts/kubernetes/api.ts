@@ -1,4 +1,5 @@
 import { createReadStream } from 'node:fs';
+import { dirname } from 'node:path';
 import { type Duplex, PassThrough, type Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type {
@@ -12,7 +13,9 @@ import type {
 import type { KubernetesTarget } from '../../../config/config.ts';
 import { parseJson } from '../../../core/codec/json.ts';
 import { DrError, ignorePortError, PortError, type PortFailure } from '../../../core/errors.ts';
+import { explainLimit } from '../../../core/limits.ts';
 import { TimedOut, withTimeout } from '../../../repository/backends/progress.ts';
+import { readSecretFile } from '../../../system/input.ts';
 import { checkPages, followTokens } from '../../../system/pages.ts';
 import type { Streams } from '../driver.ts';
 import { COMMAND_TIMEOUT_MS, type Outcome, OutputCollector } from '../program.ts';
@@ -209,10 +212,15 @@ function loadConfig(sdk: Sdk, { kubeconfig, context }: KubernetesTarget): KubeCo
     });
   try {
     if (kubeconfig === undefined) config.loadFromDefault();
-    else config.loadFromFile(kubeconfig);
-  } catch {
+    else {
+      config.loadFromString(readSecretFile(kubeconfig));
+      config.makePathsAbsolute(dirname(kubeconfig));
+    }
+  } catch (error) {
     // The parser's error is not shown, because it quotes lines that may hold credentials.
-    throw invalid(`Cannot read the kubeconfig${kubeconfig === undefined ? '' : ` ${kubeconfig}`}.`);
+    throw invalid(
+      `Cannot read the kubeconfig${kubeconfig === undefined ? '' : ` ${kubeconfig}`}.${explainLimit(error)}`,
+    );
   }
   // Without any configuration, the client invents a context for localhost:8080.
   if (config.getCurrentContext() === 'loaded-context') throw invalid('No kubeconfig was found.');
