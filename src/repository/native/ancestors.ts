@@ -6,8 +6,7 @@ import { type RegisterMoment, sameGeneration } from '../../core/native/generatio
 import { isRestoredFrom } from '../../core/native/restorePoint.ts';
 import type { Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
-import { unlessSigned } from '../signed/keyless.ts';
-import { type OriginLog, readOrigin, toOriginLog } from './lineage/origins.ts';
+import { inferOrigin, type Origin, type OriginLog, readOrigin } from './lineage/origins.ts';
 import { documentRefs, newestFirst } from './snapshots/read.ts';
 
 interface StoredLog {
@@ -73,15 +72,13 @@ async function findSource(
   { repository, clusterId, logId }: StoredLog,
   logletId: LogletId,
 ): Promise<(OriginLog & { readonly clusterId: ClusterId }) | undefined> {
-  const origin = await readOrigin(repository, clusterId);
-  const recorded = origin?.logs.find((log) => log.logId === logId);
-  if (origin && recorded && isRestoredFrom(origin.point.id, logId, logletId))
-    return { ...recorded, clusterId: origin.source };
+  const findLog = (origin: Pick<Origin, 'source' | 'logs'> | undefined) => {
+    const log = origin?.logs.find((one) => one.logId === logId);
+    return origin && log && { ...log, clusterId: origin.source };
+  };
+  const recorded = await readOrigin(repository, clusterId);
+  const found =
+    recorded && isRestoredFrom(recorded.point.id, logId, logletId) ? findLog(recorded) : undefined;
   // A restore with read-only access records no origin, and an abandoned attempt may have recorded another point.
-  const points = new RestorePoints(repository);
-  const ref = (await unlessSigned(points.list())).find(({ id }) => isRestoredFrom(id, logId, logletId));
-  const found = ref && (await points.read(ref));
-  if (found === undefined || !('point' in found) || found.point.engine !== 'native') return undefined;
-  const log = found.point.logs.find((one) => one.logId === logId);
-  return log && { ...toOriginLog(log), clusterId: found.point.cluster.id };
+  return found ?? findLog(await inferOrigin(new RestorePoints(repository), { logId, logletId }));
 }

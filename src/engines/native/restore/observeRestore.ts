@@ -3,15 +3,10 @@ import { listLoglets } from '../../../core/evidence.ts';
 import type { LogState } from '../../../core/findings/native/clusterState.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
 import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
-import type {
-  ObservedLogs,
-  RestoreObservation,
-  RestoreOrigin,
-  RestoreStatus,
-} from '../../../core/native/restoreStatus.ts';
+import type { ObservedLogs, RestoreObservation, RestoreStatus } from '../../../core/native/restoreStatus.ts';
 import { hasStepsLeft, judgeRestore } from '../../../core/native/restoreStatus.ts';
 import { readRestoreState } from '../../../log/restoreState.ts';
-import { listRecords, readOrigin } from '../../../repository/native/lineage/origins.ts';
+import { inferOrigin, listRecords, readOrigin } from '../../../repository/native/lineage/origins.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { RestorePoints } from '../../../repository/restorePoints.ts';
 import { unlessSigned } from '../../../repository/signed/keyless.ts';
@@ -72,32 +67,25 @@ export async function observeOrigin(
   seen: Judgement,
 ): Promise<StoredOrigin> {
   const logs = summarizeLogs(seen, seen);
-  const pointIds = new Set(
+  const byPoint = new Map(
     logs.loglets.flatMap(({ restored, logId, logletId }) =>
-      restored && isRestoredFrom(restored.point, logId, logletId) ? restored.point : [],
+      restored && isRestoredFrom(restored.point, logId, logletId)
+        ? [[restored.point, { logId, logletId }] as const]
+        : [],
     ),
   );
   const read = async (): Promise<StoredOrigin> => {
-    const stored = await readStoredOrigin(cluster, record, pointIds.size > 0);
+    const stored = await readStoredOrigin(cluster, record, byPoint.size > 0);
     const status = judgeRestore({ record, origin: stored, logs });
     if (typeof record === 'object' || hasStepsLeft(status)) return stored;
-    for (const id of pointIds) {
-      const origin = id === status.restore?.point.id ? undefined : await readPointAsOrigin(cluster, id);
-      if (origin !== undefined && hasStepsLeft(judgeRestore({ record, origin, logs }))) return origin;
+    for (const [id, loglet] of byPoint) {
+      if (id === status.restore?.point.id || cluster.archive === undefined) continue;
+      const origin = await inferOrigin(new RestorePoints(cluster.archive.repository), loglet);
+      if (origin?.logs.length && hasStepsLeft(judgeRestore({ record, origin, logs }))) return origin;
     }
     return stored;
   };
   return (await ignorePortError(read)) ?? 'unknown';
-}
-
-async function readPointAsOrigin({ archive }: Cluster, id: string): Promise<RestoreOrigin | undefined> {
-  if (archive === undefined) return undefined;
-  const points = new RestorePoints(archive.repository);
-  const ref = (await points.list()).find((one) => one.id === id);
-  const item = ref && (await points.read(ref));
-  if (item === undefined || 'problem' in item || item.point.engine !== 'native') return undefined;
-  const { cluster, at, logs } = item.point;
-  return { source: cluster.id, point: { id, at }, logs };
 }
 
 /**

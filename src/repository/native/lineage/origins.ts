@@ -13,12 +13,12 @@ import {
 } from '../../../core/codec/common.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
-import { type ClusterId, clusterId as toClusterId } from '../../../core/ids.ts';
+import { type ClusterId, type LogId, type LogletId, clusterId as toClusterId } from '../../../core/ids.ts';
 import { progressSchema } from '../../../core/native/lineage/lineage.ts';
 import { isRestoredFrom } from '../../../core/native/restorePoint.ts';
 import { createObject } from '../../documents.ts';
 import { listed, type Repository, readUnlessNewer } from '../../repository.ts';
-import { RestorePoints } from '../../restorePoints.ts';
+import { type PointRef, RestorePoints } from '../../restorePoints.ts';
 import { unlessSigned } from '../../signed/keyless.ts';
 import type { LogOfCut } from '../resolve/needs.ts';
 import { decodeSigned, documentKey, encodeDocument, padded, withDigest } from '../snapshots/format.ts';
@@ -221,18 +221,31 @@ async function deriveOrigin(repository: Repository, clusterId: ClusterId): Promi
     if (item === undefined || 'problem' in item || item.document.kind !== 'snapshot') continue;
     const { chain, takenAt } = item.document;
     const [first] = chain.segments;
-    const ref = first && candidates.find(({ id }) => isRestoredFrom(id, logId, first.logletId));
-    if (ref === undefined) continue;
-    const found = await points.read(ref);
-    const logs = 'point' in found && found.point.engine === 'native' ? found.point.logs : [];
-    return {
-      clusterId,
-      source: toClusterId(ref.cluster),
-      point: { id: ref.id, at: ref.at },
-      restoredAt: takenAt,
-      logs: logs.map(toOriginLog),
-      sourceHad: { pointAt: Math.max(takenAt, ref.at) },
-    };
+    const origin = first && (await inferOrigin(points, { logId, logletId: first.logletId }, candidates));
+    if (origin !== undefined)
+      return {
+        ...origin,
+        clusterId,
+        restoredAt: takenAt,
+        sourceHad: { pointAt: Math.max(takenAt, origin.point.at) },
+      };
   }
   return undefined;
+}
+
+/**
+ * Finds the point from which a loglet was restored, for a restore that has left no record. The loglet's id is derived
+ * from the point's id. If the point cannot be read, its key still names the source, and `logs` is empty.
+ */
+export async function inferOrigin(
+  points: RestorePoints,
+  { logId, logletId }: { readonly logId: LogId; readonly logletId: LogletId },
+  candidates?: readonly PointRef[],
+): Promise<Pick<Origin, 'source' | 'point' | 'logs'> | undefined> {
+  const refs = candidates ?? (await unlessSigned(points.list()));
+  const ref = refs.find(({ id }) => isRestoredFrom(id, logId, logletId));
+  if (ref === undefined) return undefined;
+  const found = await points.read(ref);
+  const logs = 'point' in found && found.point.engine === 'native' ? found.point.logs : [];
+  return { source: toClusterId(ref.cluster), point: { id: ref.id, at: ref.at }, logs: logs.map(toOriginLog) };
 }
