@@ -34,4 +34,6 @@ export const DIFFERENCES: readonly string[] = [
   'restore .segments[].notDownloaded was removed',
   'restore .source.registers was removed',
   'restore .origin.source.registers was removed',
+  // Release 0.8.0 refused to restore a log from a repository that had lost its id.
+  'restore .repository.repositoryId may now be null',
 ];
