@@ -3,10 +3,10 @@ import { dirname } from 'node:path';
 import type { ClusterId } from '../core/ids.ts';
 import { replaceFile, succeeds } from '../system/durableFile.ts';
 import { errorCode } from '../system/files.ts';
-import { readBytes } from '../system/input.ts';
+import { readText } from '../system/input.ts';
 
 /**
- * Replaces a cluster's fingerprint in a configuration file, and keeps everything else as it is. Returns false
+ * Replaces a cluster's fingerprint in a configuration file, and keeps the rest of its text. Returns false
  * if the file is read-only, or does not contain the fingerprint exactly once.
  */
 export function replaceFingerprint(file: string, before: bigint, after: bigint): Promise<boolean> {
@@ -37,8 +37,7 @@ function withValue(text: string, key: string, before: string, after: string): st
 async function replaceValue(file: string, key: string, before: string, after: string): Promise<boolean> {
   try {
     const path = await realpath(file);
-    const [bytes, { mode, uid, gid }] = await Promise.all([readBytes(path), stat(path)]);
-    const text = bytes.toString();
+    const [text, { mode, uid, gid }] = await Promise.all([readText(path), stat(path)]);
     const edited = withValue(text, key, before, after);
     if (edited === undefined || edited === text) return edited === text;
     // The services may read the file as another user.

@@ -125,7 +125,7 @@ export async function finishPlan<P extends Plan, Connection>(
     await app.writeNewText(file, planFileText(saved));
     if (app.isLed !== true)
       app.reporter.note(
-        `The plan was saved to ${file}. Apply it with \`vlog-dr apply ${shellText([file])}\`.`,
+        `The plan was saved to ${file}. Apply it with \`vlog-dr apply ${shellText([file.replace(/^-/, './-')])}\`.`,
       );
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
