@@ -31,7 +31,7 @@ export function parseMoment(typed: string): Moment | undefined {
   return agoMs === undefined ? undefined : { agoMs };
 }
 
-/** These words are also valid names of restore points. A point with such a name takes precedence. */
+/** Earlier releases allowed these words as names of restore points. */
 export function isTimeWord(text: string): boolean {
   return WORDS.has(text.toLowerCase());
 }

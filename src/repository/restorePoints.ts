@@ -1,5 +1,6 @@
 import { type DrError, refusal } from '../core/errors.ts';
-import { parseMoment } from '../core/moment.ts';
+import { isTimeWord, parseMoment } from '../core/moment.ts';
+import { momentText } from '../core/text.ts';
 import { createObject } from './documents.ts';
 import { encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
 import { listed, type Repository, readObject } from './repository.ts';
@@ -118,6 +119,16 @@ export class RestorePoints {
     const item = await this.read(ref);
     if ('point' in item) return item.point;
     throw bad(this.repository, ref, item.problem);
+  }
+
+  /** Throws if a word that stands for a time is also the name of a point. */
+  async assertNotNamed(word: string): Promise<void> {
+    const ref = isTimeWord(word) ? (await this.list()).findLast(({ name }) => name === word) : undefined;
+    if (ref === undefined) return;
+    throw refusal('E_USAGE', {
+      message: `${word} is a time, and also the name of a restore point of ${momentText(ref.at)}.`,
+      hint: `For that point, give its id ${ref.id}. Otherwise, give \`latest\` or a time such as "24 hours ago".`,
+    });
   }
 
   /**

@@ -5,7 +5,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { isFailure, usageError } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
-import { describeGap, formatTime } from '../../core/moment.ts';
+import { describeGap, formatTime, isTimeWord } from '../../core/moment.ts';
 import { offerIncomplete } from '../../core/native/incompleteMoment.ts';
 import { secondsSince } from '../../core/quantities.ts';
 import { durationText, listOf, momentText } from '../../core/text.ts';
@@ -79,6 +79,7 @@ function nameIn(options: Options<'restore-point create'>): string | undefined {
   const name = options.text('name');
   if (name === 'latest')
     throw usageError('--name cannot be `latest`, because that word always selects the newest restore point.');
+  if (isTimeWord(name ?? '')) throw usageError(`--name cannot be \`${name}\`, because that word is a time.`);
   if (SYNC_CONFLICT.test(name ?? ''))
     throw usageError(
       '--name cannot look like the conflicting copy of a sync tool, because those are ignored.',

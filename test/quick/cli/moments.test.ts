@@ -88,12 +88,13 @@ test.each([
   expect(await toAbsoluteTime(withNodeClocks(AT + 9 * HOUR, AT - HOUR, AT), text)).toBe(absolute);
 });
 
-test.each(['now', 'yesterday'])('prefers a restore point named %s to the time', async (name) => {
+test.each(['now', 'yesterday'])('refuses %s if a restore point has that name', async (name) => {
   const connection = withNodeClocks(AT);
   const key = `restore-points/1/${'1'.repeat(16)}-${'0'.repeat(26)}-${name}.json`;
   await connection.backups.repository.put(key, new Uint8Array(1));
-  expect(await toAbsoluteTime(connection, name)).toBe(name);
-  expect(parseTime(name)).toBeUndefined();
+  await expect(toAbsoluteTime(connection, name)).rejects.toMatchObject({
+    hint: expect.stringContaining('0'.repeat(26)),
+  });
 });
 
 test('reads `now` as the present for a flag that limits a range', async () => {

@@ -1,14 +1,7 @@
 import { ascending, omitUndefined } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { ClusterId, LogId } from '../../../core/ids.ts';
-import {
-  formatTime,
-  isTimeWord,
-  listGaps,
-  parseMoment,
-  parseTime,
-  resolveMoment,
-} from '../../../core/moment.ts';
+import { formatTime, listGaps, parseMoment, parseTime, resolveMoment } from '../../../core/moment.ts';
 import { compareGenerations, sameGeneration } from '../../../core/native/generation.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
@@ -241,8 +234,7 @@ export async function listArchiveWindows(repository: Repository): Promise<Archiv
 export async function resolveRelativeTime({ clock, archive }: Cluster, text: string): Promise<string> {
   const moment = parseMoment(text);
   if (moment === undefined || 'at' in moment) return text;
-  const refs = archive && isTimeWord(text) ? await new RestorePoints(archive.repository).list() : [];
-  if (refs.some(({ name }) => name === text)) return text;
+  if (archive !== undefined) await new RestorePoints(archive.repository).assertNotNamed(text);
   return moment.agoMs === 0 ? 'latest' : formatTime(resolveMoment(moment, clock.now()));
 }
 

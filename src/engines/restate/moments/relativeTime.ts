@@ -1,7 +1,6 @@
 import { type DrError, ignorePortError, refusal } from '../../../core/errors.ts';
 import {
   formatTime,
-  isTimeWord,
   looksLikeTime,
   MOMENT_FORMS,
   type Moment,
@@ -20,13 +19,13 @@ import { openRestatePoints } from './points.ts';
  */
 export async function toAbsoluteTime(connection: RestateConnection, text: string): Promise<string> {
   const moment = parseMoment(text);
-  if (moment === undefined || 'at' in moment || (await namesPoint(connection, text))) return text;
+  if (moment === undefined || 'at' in moment) return text;
+  await assertNotNamed(connection, text);
   return moment.agoMs === 0 ? 'latest' : formatTime(await countBack(connection, text, moment));
 }
 
-async function namesPoint(connection: RestateConnection, text: string): Promise<boolean> {
-  if (!isTimeWord(text) || connection.backups === undefined) return false;
-  return (await openRestatePoints(connection).list()).some(({ name }) => name === text);
+async function assertNotNamed(connection: RestateConnection, text: string): Promise<void> {
+  if (connection.backups !== undefined) await openRestatePoints(connection).assertNotNamed(text);
 }
 
 /**
@@ -78,8 +77,8 @@ export async function resolveTimeFlag(
 ): Promise<number> {
   if (text === 'latest') return Infinity;
   const moment = parseMoment(text);
-  if (moment !== undefined && !(await namesPoint(connection, text)))
-    return 'at' in moment ? moment.at : await countBack(connection, text, moment);
+  await assertNotNamed(connection, text);
+  if (moment !== undefined) return 'at' in moment ? moment.at : await countBack(connection, text, moment);
   const point = looksLikeTime(text) ? undefined : await findPoint(connection, text);
   if (point !== undefined) return point.at;
   throw notAMoment(flag, text);
