@@ -22,6 +22,7 @@ import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import { buildReport } from '../../core/findings/native/report.ts';
 import type { LogId } from '../../core/ids.ts';
 import { findSegment } from '../../core/native/chain.ts';
+import { listOutsideChain } from '../../core/native/outsideChain.ts';
 import { judgeRestore } from '../../core/native/restoreStatus.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
@@ -83,16 +84,17 @@ export async function assessNative(
   const point = await newestPoint(repository, cluster.clusterId, takenAt);
   const archived = await observeArchive(cluster, point.restorePoint, { isRoutine });
   const isInUse = !running && state.observation.registers.length > 0;
-  const [data, tested, restore = [], replaced = [], sameNamed = []] = await Promise.all([
-    assessData(cluster, state, archived?.batched ?? []),
-    lastTestRestore(repository, cluster.clusterId, takenAt),
-    // An unreachable repository is reported as a separate finding.
-    running ? [] : ignorePortError(() => assessRestore(cluster, state)),
-    ignorePortError(() => assessReplacement(cluster, state, { restore: stored, isThorough: !isRoutine })),
-    isInUse && !isRoutine && stored === undefined
-      ? ignorePortError(() => describeLostWithSameName(cluster))
-      : [],
-  ]);
+  const [{ standings: data, heldLater }, tested, restore = [], replaced = [], sameNamed = []] =
+    await Promise.all([
+      assessData(cluster, state, archived?.batched ?? []),
+      lastTestRestore(repository, cluster.clusterId, takenAt),
+      // An unreachable repository is reported as a separate finding.
+      running ? [] : ignorePortError(() => assessRestore(cluster, state)),
+      ignorePortError(() => assessReplacement(cluster, state, { restore: stored, isThorough: !isRoutine })),
+      isInUse && !isRoutine && stored === undefined
+        ? ignorePortError(() => describeLostWithSameName(cluster))
+        : [],
+    ]);
   const hasForeign = isInUse && found.some(({ code }) => code === 'WRONG_CLUSTER');
   const returned = hasForeign ? await observeReturnedServers(cluster) : undefined;
   const isBegun = found.some(({ code, next }) => code === 'RESTORE_UNFINISHED' && next);
@@ -134,7 +136,7 @@ export async function assessNative(
   const ifAllLost =
     isUnread || isUnexamined || lacksLogs || (stale.length > 0 && cluster.archive !== undefined)
       ? undefined
-      : estimateTotalLoss(newest ? { newest } : archived, report.logs);
+      : estimateTotalLoss(newest ? { newest } : archived, report.logs, heldLater);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
 }
 
@@ -144,7 +146,12 @@ async function listRestorableLogs({ archive }: Cluster, state: ClusterState): Pr
     rebuilt.segments.flatMap(({ logletId, missing }) => {
       // A segment can be read from the repository only if it has an end.
       const isEnded = register !== undefined && findSegment(register, logletId)?.end !== undefined;
-      return isEnded ? missing.filter(isLost).map((gap) => ({ ...gap, logId })) : [];
+      if (!isEnded) return [];
+      // `restore LOG` cannot read the loglets outside the chain, but it names the restore that can.
+      const outside = listOutsideChain(state.observation.backedUp ?? [], register).map((one) => one.logletId);
+      return missing
+        .filter(isLost)
+        .flatMap(({ from, to }) => [logletId, ...outside].map((id) => ({ logId, logletId: id, from, to })));
     }),
   );
   const held = new Set<LogId>();

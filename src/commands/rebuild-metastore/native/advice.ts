@@ -1,6 +1,6 @@
 import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
-import { consentArgs, inlineCommand } from '../../../core/commandLine.ts';
+import { consentArgs, inlineCommand, type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { hasConsent } from '../../../core/consent.ts';
 import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
@@ -46,6 +46,19 @@ export function nextForRebuild({ logs, consent, servers }: RebuildPlan, typed: T
   )
     return `if an old disk has entries that were not backed up, start its server with it. To give them up instead: \`${accept}\``;
   return isAnyDown ? accept : `resolve the problems above, or accept the listed risks: \`${accept}\``;
+}
+
+/**
+ * A rebuild cannot keep the backed-up entries that its chain lacks, but a restore of the whole cluster can. That restore
+ * would give up whatever the servers hold, so it is advised only if all of them answer and hold nothing.
+ */
+export function adviseWholeRestore({ logs, servers }: RebuildPlan): NextCommand | undefined {
+  const isEmpty =
+    servers.every(({ state }) => state !== 'silent') &&
+    logs.every(({ segments }) => segments.every(({ responders }) => responders.length === 0));
+  return isEmpty && logs.some(({ outsideChainTo }) => outsideChainTo !== undefined)
+    ? nextCommand('restore', '--to', 'latest')
+    : undefined;
 }
 
 /** Returns `undefined` unless the plan needs a consent that the return of servers or disks could spare. */

@@ -1,11 +1,12 @@
 import { digestOf } from '../../../core/canonical.ts';
 import { largest, omitUndefined } from '../../../core/compare.ts';
 import { listGiven, missingFlags } from '../../../core/consent.ts';
-import type { Observation } from '../../../core/evidence.ts';
+import type { BackedUpLoglet, Observation } from '../../../core/evidence.ts';
 import type { LogId, Position, RecoveryId } from '../../../core/ids.ts';
 import { chainDigest, endOfSegment, identityOf, type SnapshotPolicy } from '../../../core/native/chain.ts';
 import { FIRST_GENERATION, type Generation, greatestGeneration } from '../../../core/native/generation.ts';
 import { findMissingLogs, listLogsWithEvidence, type MissingLogs } from '../../../core/native/missingLogs.ts';
+import { listOutsideChain } from '../../../core/native/outsideChain.ts';
 import { recordedLocations } from '../../../core/native/pastLocations.ts';
 import { backedUpOf } from '../../../core/native/reconstruct/beyondEnd.ts';
 import { isDeadOnArrival, liveMembers } from '../../../core/native/reconstruct/candidates.ts';
@@ -214,9 +215,23 @@ function stoodBefore({ generation, stood }: PlanInput): Generation | undefined {
   return greatestGeneration(stood === undefined ? [atLeast] : [atLeast, stood]);
 }
 
-function findRestorableEnd(observation: Observation, { logId, loss }: Reconstruction): Position | undefined {
-  const end = backedUpOf(observation, logId).reduce((most, { to }) => largest(most, to), 0n);
-  return [...loss.lost, ...loss.possiblyLost].some(({ from }) => from < end) ? end : undefined;
+function findRestorableEnds(
+  observation: Observation,
+  { logId, loss, segments, trimPoint, beyondEnd }: Reconstruction,
+): Pick<LogPlan, 'restorableTo' | 'outsideChainTo'> {
+  const findEnd = (loglets: readonly BackedUpLoglet[]): Position | undefined => {
+    const end = loglets.reduce((most, { to }) => largest(most, to), 0n);
+    return [...loss.lost, ...loss.possiblyLost].some(({ from }) => from < end) ? end : undefined;
+  };
+  const all = backedUpOf(observation, logId);
+  // Unless the chain ends too early, such loglets are sides of a fork, which the plan describes by themselves.
+  const dismissed = observation.chains.flatMap(
+    ({ chain }) => (chain.logId === logId && chain.dismissed) || [],
+  );
+  const outside =
+    beyondEnd.found === undefined ? [] : listOutsideChain(all, { logId, segments, trimPoint, dismissed });
+  const restorableTo = findEnd(all.filter((one) => !outside.includes(one)));
+  return omitUndefined({ restorableTo, outsideChainTo: findEnd(outside) });
 }
 
 function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstruction): LogPlan {
@@ -242,7 +257,7 @@ function planLog(input: PlanInput, generation: Generation, rebuilt: Reconstructi
     endProof: rebuilt.end?.proof.kind ?? 'none',
     trimPoint: rebuilt.trimPoint,
     loss: rebuilt.loss,
-    ...omitUndefined({ restorableTo: findRestorableEnd(observation, rebuilt) }),
+    ...findRestorableEnds(observation, rebuilt),
     problems: rebuilt.problems.map((problem) => ({ ...problem, wouldSettle: problem.wouldSettle ?? [] })),
     wouldSettle: distinctSets(rebuilt.problems.flatMap((problem) => problem.wouldSettle ?? [])),
     changes: ruled?.changes ?? [],

@@ -4,7 +4,7 @@ import type { ApplyResult } from '../../../plans/flow.ts';
 import { recapRebuild } from '../../../plans/recap.ts';
 import { planner } from '../../../plans/steps.ts';
 import type { NativePlanKind } from '../../shared/planTarget.ts';
-import { adviseBringingBack, nextForRebuild } from './advice.ts';
+import { adviseBringingBack, adviseWholeRestore, nextForRebuild } from './advice.ts';
 import { applyRebuild, rebuildSteps } from './apply.ts';
 import { draftRebuild } from './draft.ts';
 import { exitOfRebuild, refuseUnlessApplicable } from './refusals.ts';
@@ -21,7 +21,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
   hidesEvidence: true,
   requirements: rebuildRequirements,
   next: nextForRebuild,
-  wayWithoutLoss: adviseBringingBack,
+  wayWithoutLoss: (plan, typed) => adviseWholeRestore(plan) ?? adviseBringingBack(plan, typed),
   exitCode: exitOfRebuild,
   refuseUnlessApplicable,
   apply: async (plan, parts): Promise<ApplyResult> => {

@@ -4,6 +4,7 @@ import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import type { LogPlan } from '../../../core/native/reconstruct/rebuild.ts';
 import { settleText } from '../../../core/native/reconstruct/text.ts';
 import { capital, listOf, logsText } from '../../../core/text.ts';
+import { adviseWholeRestore } from './advice.ts';
 import type { RebuildPlan } from './schema.ts';
 
 /**
@@ -29,12 +30,15 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
     others.length > 0 && `${capital(logsText(others))} cannot be rebuilt in the current state either.`,
     holdsUp && 'Fencing the servers for the other logs would lock out its register.',
   ).join(' ');
+  const restore = adviseWholeRestore(plan);
+  const otherwise = restore
+    ? `or run \`${restore}\`, which also restores the entries that this chain lacks`
+    : needs.length > 0
+      ? `or accept the risk with ${flagsText(needs)}`
+      : 'and plan again';
   throw refusal(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
     message,
-    hint:
-      needs.length > 0
-        ? `Bring back the servers that can resolve this, or accept the risk with ${flagsText(needs)}.`
-        : 'Bring back the servers that can resolve this, and plan again.',
+    hint: `Bring back the servers that can resolve this, ${otherwise}.`,
     context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
   });
 }

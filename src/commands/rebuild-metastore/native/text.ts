@@ -259,6 +259,9 @@ function lossText(log: LogPlan): string[] {
     gone.length > 0 && `  LOST: ${intervals(gone)}`,
     log.restorableTo !== undefined &&
       `  The repository has entries up to ${log.restorableTo}. After the rebuild, \`${nextCommand('restore', log.logId)}\` brings back those that it holds.`,
+    log.outsideChainTo !== undefined &&
+      `  The repository has entries up to ${log.outsideChainTo} in a loglet that this chain lacks. Only a restore to a moment brings them back: ` +
+        `\`vlog-dr restore --to latest\` instead of this rebuild, or afterwards under a new name, as \`${nextCommand('restore', log.logId)}\` explains.`,
   );
 }
 

@@ -1,7 +1,7 @@
 import type { Span } from '../../archive.ts';
 import { nextCommand } from '../../commandLine.ts';
 import { largest, omitUndefined } from '../../compare.ts';
-import type { LogletId } from '../../ids.ts';
+import type { LogId, LogletId } from '../../ids.ts';
 import type { IncompleteMoment } from '../../native/incompleteMoment.ts';
 import { MAX_LAG_MS } from '../../restate/restore/archiveReport.ts';
 import { durationText, momentText } from '../../text.ts';
@@ -49,10 +49,14 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
   return found;
 }
 
-/** Counts the entries that the loss of every server would cost now, unless the end of every log is unknown. */
+/**
+ * Counts the entries that the loss of every server would cost now, unless the end of every log is unknown. Without a
+ * moment, each log is restored by itself, which also returns the `heldLater` entries that follow a lost object.
+ */
 export function estimateTotalLoss(
   state: Pick<ArchiveState, 'newest' | 'newer'> | undefined,
   logs: Assessment['logs'],
+  heldLater: ReadonlyMap<LogId, bigint>,
 ): Assessment['ifAllLost'] {
   const unknownLogs = logs.filter(({ tail }) => tail === null).map(({ logId }) => logId);
   if (state === undefined || unknownLogs.length === logs.length) return undefined;
@@ -62,7 +66,10 @@ export function estimateTotalLoss(
   const known = sum(({ tail, data, trimPoint }) => tail ?? data?.upTo ?? trimPoint);
   const lostEntries =
     newest === undefined
-      ? sum(({ tail, data, trimPoint }) => (tail ?? 0n) - (data?.upTo ?? trimPoint))
+      ? sum(
+          ({ logId, tail, data, trimPoint }) =>
+            (tail ?? 0n) - (data?.upTo ?? trimPoint) - (heldLater.get(logId) ?? 0n),
+        )
       : largest(0n, known - newest.entries);
   const alternative =
     newer !== undefined && newer.entries > (newest?.entries ?? 0n)

@@ -79,6 +79,8 @@ const logPlanSchema = z.strictObject({
   repositoryMissing: z.uuid().exactOptional(),
   /** The repository holds lost entries of the log up to this position, and `restore LOG` can bring them back. */
   restorableTo: positionSchema.exactOptional(),
+  /** The repository holds lost entries up to this position in loglets that the chain lacks. Only `restore --to` reads them. */
+  outsideChainTo: positionSchema.exactOptional(),
   /**
    * Present if the chain does not fit into the MetaStore. It explains how to continue without giving up
    * entries.

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { positionsIn, union, within, without } from '../../../../core/archive.ts';
+import { positionsIn, type Span, union, within, without } from '../../../../core/archive.ts';
 import {
   digestSchema,
   type Frozen,
@@ -8,6 +8,7 @@ import {
   spanSchema,
   versionSchema,
 } from '../../../../core/codec/common.ts';
+import { type NextCommand, nextCommand } from '../../../../core/commandLine.ts';
 import { type AcceptedLoss, planConsents } from '../../../../core/consent.ts';
 import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.ts';
 import type { Chain } from '../../../../core/native/chain.ts';
@@ -15,6 +16,7 @@ import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/na
 import { endAfterLoss } from '../../../../core/native/tail.ts';
 import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
 import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
+import type { HeldOutsideChain } from '../../../../engines/native/restore/outsideChain.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
 import { unsignedAssumption } from '../../../../plans/text.ts';
 
@@ -31,6 +33,10 @@ export const restorePlanSchema = z.strictObject({
   /** `whole`: all missing positions are restored. `partial`: the positions in `left` stay missing. */
   verdict: z.enum(['whole', 'partial', 'nothing held']),
   segments: z.array(restoredSegmentSchema),
+  /** Positions in `left` that the repository holds in loglets which the chain lacks, and the `--to` that restores them. */
+  outsideChain: z
+    .strictObject({ positions: z.array(spanSchema), to: z.string().exactOptional() })
+    .exactOptional(),
 });
 
 export type RestorePlan = Frozen<z.infer<typeof restorePlanSchema>>;
@@ -55,6 +61,7 @@ interface RestorePlanInput {
   readonly repository: { readonly url: string; readonly repositoryId: string | null };
   readonly isSigned: boolean;
   readonly segments: readonly SegmentInNeed[];
+  readonly outsideChain?: HeldOutsideChain | undefined;
   /**
    * The reason why the log cannot continue in a new loglet. It is set only if the last loglet would have to
    * be ended.
@@ -73,7 +80,8 @@ interface RestorePlanInput {
  * below an end that is final, or that this restore makes final. Pure.
  */
 export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
-  const { cluster, chain, repository, noPlace, final, barred, acceptLoss } = input;
+  const { cluster, chain, repository, noPlace, final, barred, acceptLoss, outsideChain } = input;
+  const elsewhere = outsideChain?.positions ?? [];
   const { logId } = chain;
   const segments = input.segments.map((need) => restored(chain, need));
   const canGoOn = noPlace === undefined;
@@ -82,7 +90,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
   const problems = [
     ...barred,
     ...input.segments.filter(({ differs }) => differs !== undefined).map(describeDifference),
-    ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments)]),
+    ...(segments.some(isHelped) || segments.length === 0 ? [] : [nothingHeld(logId, segments, elsewhere)]),
     ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
     ...helped
       .filter(({ place, logletId }) => place === 'ended' && !final.has(logletId) && !endsLast)
@@ -106,7 +114,8 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
     problems: listOf(
       ...problems,
-      ...(problems.length > 0 ? [] : losing.map(describeLoss)),
+      ...(problems.length > 0 ? [] : losing.flatMap((one) => describeLoss(one, elsewhere))),
+      outsideChain && describeOutsideChain(logId, outsideChain),
       ...segments.filter(({ damaged }) => damaged.length > 0).map(describeDamage),
       deferred &&
         `The last segment, ${deferred.index}, is not restored now, ` +
@@ -121,7 +130,13 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     repository,
     verdict: helped.length === 0 ? 'nothing held' : losing.length > 0 ? 'partial' : 'whole',
     segments: problems.length > 0 ? segments : helped,
+    ...(outsideChain && { outsideChain }),
   };
+}
+
+/** Lists the missing positions that the segments' own backups lack. */
+export function listLeft(chain: Chain, segments: readonly SegmentInNeed[]): Span[] {
+  return segments.flatMap((need) => restored(chain, need).left);
 }
 
 function restored(chain: Chain, need: SegmentInNeed): RestoredSegment {
@@ -154,9 +169,11 @@ export function isHelped({ missing, held }: RestoredSegment): boolean {
   return missing.some((gap) => within(gap, held).length > 0);
 }
 
-function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string {
+function nothingHeld(logId: LogId, segments: readonly RestoredSegment[], elsewhere: readonly Span[]): string {
   const missing = union(segments.flatMap((segment) => segment.missing));
   const where = segments.map(({ index }) => index).join(', ');
+  if (elsewhere.length > 0)
+    return `This command can restore none of the missing entries of segment ${where}.`;
   const isLost = segments.every(({ place, silent }) => place === 'ended' && silent.length === 0);
   const continueLog = ` If no old disk has them either, run \`vlog-dr verify --apply --accept-loss ${logId}\`.`;
   return (
@@ -165,8 +182,12 @@ function nothingHeld(logId: LogId, segments: readonly RestoredSegment[]): string
   );
 }
 
-function describeLoss({ index, place, left, end, silent }: RestoredSegment): string {
-  const gaps = left.length > 0 ? [`positions ${ranges(left)} (exclusive) were not backed up`] : [];
+function describeLoss(
+  { index, place, left, end, silent }: RestoredSegment,
+  elsewhere: readonly Span[],
+): string[] {
+  const absent = left.flatMap((gap) => without(gap, elsewhere));
+  const gaps = absent.length > 0 ? [`positions ${ranges(absent)} (exclusive) were not backed up`] : [];
   const open =
     place === 'last'
       ? [`it is unknown which entries were acknowledged after the last backup, starting at position ${end}`]
@@ -176,7 +197,21 @@ function describeLoss({ index, place, left, end, silent }: RestoredSegment): str
       ? ` ${silent.join(', ')} may still have them: if possible, ` +
         'bring one of these servers back instead of continuing.'
       : '';
-  return `In segment ${index}, ${[...gaps, ...open].join(', and ')}.${who}`;
+  const losses = [...gaps, ...open];
+  return losses.length === 0 ? [] : [`In segment ${index}, ${losses.join(', and ')}.${who}`];
+}
+
+export function describeOutsideChain(logId: LogId, { positions, to }: HeldOutsideChain): string {
+  const held =
+    `The repository holds positions ${ranges(positions)} (exclusive), but in a loglet that the chain of log ${logId} ` +
+    'lacks, so this command cannot put them back.';
+  return to === undefined
+    ? `${held} No moment or restore point was found that has them. Keep the repository.`
+    : `${held} \`${toRestoreAs(logId, to)}\` restores the log with them, under a new name.`;
+}
+
+export function toRestoreAs(logId: LogId, to: string): NextCommand {
+  return nextCommand('restore', logId, '--to', to, '--as', `${logId}-restored`);
 }
 
 function describeDifference({ segment, differs }: SegmentInNeed): string {

@@ -1,5 +1,6 @@
 import type { Output } from '../../../../cli/app.ts';
-import { nextCommand } from '../../../../core/commandLine.ts';
+import { without } from '../../../../core/archive.ts';
+import { type NextCommand, nextCommand } from '../../../../core/commandLine.ts';
 import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
@@ -16,6 +17,7 @@ import { observeCluster } from '../../../../engines/native/observe/clusterState.
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import { assertRestoreFits } from '../../../../engines/native/restore/installArchives.ts';
 import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
+import { findHeldOutsideChain } from '../../../../engines/native/restore/outsideChain.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
 import { planner } from '../../../../plans/steps.ts';
@@ -26,28 +28,39 @@ import { viewWithBatches } from '../../../../repository/native/moments/batchedEn
 import { Resolver } from '../../../../repository/native/resolve/resolver.ts';
 import type { NativePlanKind } from '../../../shared/planTarget.ts';
 import { applyRestore, restoreSteps } from './apply.ts';
-import { draftRestore, isHelped, type RestorePlan } from './draft.ts';
+import {
+  describeOutsideChain,
+  draftRestore,
+  isHelped,
+  listLeft,
+  type RestorePlan,
+  toRestoreAs,
+} from './draft.ts';
 
 const planRestore = planner(draftRestore, restoreSteps);
 
 export const restoreKind: NativePlanKind<RestorePlan> = {
-  recap: ({ verdict, segments }) => {
+  recap: ({ verdict, segments, outsideChain }) => {
     const left = segments.flatMap((segment) => segment.left);
     const last = segments.find(({ place }) => place === 'last');
     return listOf(
-      `Verdict: ${VERDICTS[verdict]}`,
+      `Verdict: ${outsideChain ? OUTSIDE_CHAIN : VERDICTS[verdict]}`,
       left.length > 0 && `Loss: positions ${shortRanges(left)} are not restored.`,
       last !== undefined && `Loss: entries from position ${last.end} on may be missing.`,
     );
   },
   steps: restoreSteps,
   text: restoreText,
+  wayWithoutLoss: adviseRestoreAs,
   exitCode: ({ decision, verdict }) =>
     decision === 'nothing to do' || (decision === 'apply' && verdict === 'whole')
       ? EXIT.done
       : EXIT.attention,
-  refuseUnlessApplicable: (plan) =>
-    refuseByDecision(plan, plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING'),
+  refuseUnlessApplicable: (plan) => {
+    const other = adviseRestoreAs(plan);
+    const code = plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING';
+    refuseByDecision(plan, code, other && (() => `Run \`${other}\` first.`));
+  },
   apply: async (plan, { cluster, journal }) => {
     const done = await applyRestore({ cluster, archive: requireArchive(cluster), plan, journal });
     const restored = plan.segments.flatMap(({ held }) => held);
@@ -59,6 +72,7 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
         `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ` +
           `${plan.repository.url}, since version ${done.version}.`,
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
+        plan.outsideChain && describeOutsideChain(plan.logId, plan.outsideChain),
         done.extended && 'The log continues in a new loglet.',
         'Keep the repository until a repair has copied these entries to the LogServers.',
       ).join('\n'),
@@ -68,12 +82,21 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
   },
 };
 
+function adviseRestoreAs({ logId, outsideChain }: RestorePlan): NextCommand | undefined {
+  return outsideChain?.to === undefined ? undefined : toRestoreAs(logId, outsideChain.to);
+}
+
 /** Formats a restore plan for the operator to review. */
 function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
   const isShort = !isVerbose && plan.segments.length > MOST_IN_FULL;
+  const elsewhere = plan.outsideChain?.positions ?? [];
+  const segments = plan.segments.map((one) => ({
+    ...one,
+    left: one.left.flatMap((gap) => without(gap, elsewhere)),
+  }));
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
-    ...(isShort ? summarizeSegments(plan.segments) : plan.segments.flatMap(segmentText)),
+    ...(isShort ? summarizeSegments(segments) : segments.flatMap(segmentText)),
     plan.segments.length === 0
       ? `Every position from the trim point on can be read. ${describeRestoreAs(plan.logId)}`
       : describeVerdict(plan),
@@ -105,7 +128,8 @@ function segmentText(segment: RestoredSegment): string[] {
   );
 }
 
-function describeVerdict({ verdict, segments }: RestorePlan): string {
+function describeVerdict({ verdict, segments, outsideChain }: RestorePlan): string {
+  if (outsideChain !== undefined) return OUTSIDE_CHAIN;
   const isPostponed =
     verdict === 'nothing held' &&
     segments.some((segment) => (segment.place === 'ended' ? isHelped(segment) : segment.held.length > 0));
@@ -113,6 +137,9 @@ function describeVerdict({ verdict, segments }: RestorePlan): string {
     ? 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.'
     : VERDICTS[verdict];
 }
+
+const OUTSIDE_CHAIN =
+  'PARTIAL: the repository holds missing entries that only another kind of restore can read.';
 
 const VERDICTS = {
   whole: 'COMPLETE: the repository holds everything that is missing.',
@@ -142,11 +169,8 @@ export async function observeAndPlan(
       message: `${url} was never used as a repository, and is empty.`,
       hint: 'Check the address of the repository.',
     });
-  const segments = await findSegmentsInNeed(
-    new Resolver(await viewWithBatches(archive, logId)),
-    { ...log, register },
-    cluster.reporter,
-  );
+  const resolver = new Resolver(await viewWithBatches(archive, logId));
+  const segments = await findSegmentsInNeed(resolver, { ...log, register }, cluster.reporter);
   // A plan without segments states that every position can be read.
   const unrecorded = findings.find(({ code }) => code === 'COPIES_UNRECORDED');
   if (segments.length === 0 && unrecorded !== undefined)
@@ -163,6 +187,7 @@ export async function observeAndPlan(
     repository: { url, repositoryId },
     isSigned: signed !== undefined,
     segments,
+    outsideChain: await findHeldOutsideChain(archive, resolver, register, listLeft(register, segments)),
     noPlace,
     final: await findFinalLoglets(archive, { ...log, register }),
     barred: barred(state, findings),
