@@ -1,7 +1,7 @@
 import { extractCluster } from '../../../../config/edits.ts';
 import { parseConfigText } from '../../../../config/parse.ts';
 import { largest } from '../../../../core/compare.ts';
-import { ignoreDrError } from '../../../../core/errors.ts';
+import { ignoreDrError, ignorePortError } from '../../../../core/errors.ts';
 import type { ClusterId } from '../../../../core/ids.ts';
 import type { Destination } from '../../../../core/native/lineage/history.ts';
 import type { ClusterProgress, Restore } from '../../../../core/native/lineage/lineage.ts';
@@ -108,7 +108,7 @@ export class ClusterHistories {
         ? `${name}, the original cluster.`
         : `${name}, restored at ${momentText(restore.restoredAt)} from cluster ${restore.source}, ` +
             `as of ${momentText(restore.point.at)}.`,
-      restore?.isFinished === false && 'That restore was not finished.',
+      restore?.isFinished === false && 'No record shows that this restore was finished.',
       restore?.isDemoted && 'It was a replacement until `backup --as-production` ran on another cluster.',
       this.lineage.isCopy(clusterId) &&
         (this.lineage.listConnected(clusterId).every((id) => this.#origins.get(id)?.intent)
@@ -127,11 +127,21 @@ export class ClusterHistories {
 
   async #classify(origin: Origin): Promise<ClassifiedOrigin> {
     const { clusterId, formerId, intent } = origin;
-    if (intent !== undefined) return { ...origin, ...intent };
+    if (intent !== undefined)
+      return { ...origin, ...intent, isFinished: intent.isFinished || (await this.#hasRun(origin)) };
     const name = (await this.findName(clusterId)) ?? (formerId && (await this.findName(formerId)));
     const own = { ...(await this.measure(clusterId)), name };
     const source = { ...(await this.measure(origin.source)), name: await this.findName(origin.source) };
     return inferRestore({ origin, own, source, isFinished: await this.#hasAllLogs(origin) }, this.#origins);
+  }
+
+  /** A cluster is backed up only once its restore has finished, so a cut with all logs stands in for a lost last record. */
+  async #hasRun({ clusterId, logs, restoredAt }: Origin): Promise<boolean> {
+    const search = () => ignorePortError(() => searchCuts(this.points, clusterId, Infinity), 'denied');
+    const cut = (await ignoreDrError(search))?.cut;
+    if (cut === undefined || cut.at < restoredAt || logs.length === 0) return false;
+    const ends = new Map(cut.logs.map(({ logId, end }) => [logId, end]));
+    return logs.every(({ logId, end }) => (ends.get(logId) ?? -1n) >= end);
   }
 
   /** Whether the backups of a restored cluster show every log of its origin. */
