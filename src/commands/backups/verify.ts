@@ -26,10 +26,12 @@ import {
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { byLogs } from '../../plans/text.ts';
 import { findDamagedConfig, findDamagedDocuments } from '../../repository/checks/documentProblems.ts';
+import { toSentence } from '../../repository/checks/problem.ts';
 import { reportDamage } from '../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
+import { findDamagedLeftovers } from '../../repository/native/moments/periods.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../shared/app.ts';
 import { archiveText, branchesText, sourcesText } from './text.ts';
@@ -48,6 +50,7 @@ const UNREAD =
   'The data was NOT READ, so this does not show that it can be restored. Omit --no-data to read it.';
 const NO_ENTRIES =
   'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries. To check only the chains, pass --no-data.';
+const LEFTOVER = 'No restore reads this batch, because its contents were stored again in other objects.';
 const NO_RECORDS =
   'These backups hold only metadata, and NO RECORD. `vlog-dr backup` saves the records. To check only the metadata, pass --no-data.';
 
@@ -95,6 +98,12 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       listEarlierClusters(repository, connection.cluster.clusterId),
     )),
   ].map(({ key, problem }) => `${key}: ${problem}`);
+  // No backup can repair such a batch, and none needs to, so it does not fail the check.
+  const leftovers = archive === undefined ? [] : await findDamagedLeftovers(archive);
+  const unneeded = leftovers.map(
+    ({ key, problem }) => `${key} is damaged: ${toSentence(problem)} ${LEFTOVER}`,
+  );
+  for (const line of truncateLines(unneeded)) app.reporter.warn(line);
   const isEmpty =
     archive !== undefined && own.logs.length > 0 && !(await hasEntries(connection, [own, ...sources]));
   const ok =

@@ -6,6 +6,7 @@ import type { ArchiveLocation } from '../location.ts';
 import { listBatchKeys } from './batchKeys.ts';
 import {
   type Batch,
+  batchesPrefix,
   decodeBatch,
   type LogletSpan,
   markerKey,
@@ -146,6 +147,23 @@ export async function readPeriod({ repository }: ArchiveLocation, period: Period
     if (read.ok && damage.length === 0) changes.push(...read.value.moments);
   }
   return { batches, changes, damage };
+}
+
+/** Reads the batches of compacted periods, which no restore needs and which only wait for a prune. Returns the damaged ones. */
+export async function findDamagedLeftovers(location: ArchiveLocation): Promise<PeriodContent['damage']> {
+  const { repository, clusterId } = location;
+  const compacted = (await listPeriods(location)).filter(
+    ({ isOpen, mayHaveBatches }) => !isOpen && mayHaveBatches,
+  );
+  const listings = await TaskPool.each(compacted, READS_AT_A_TIME, ({ id }) =>
+    toArray(repository.list(batchesPrefix(clusterId, id))),
+  );
+  const found = await TaskPool.each(listings.flat().filter(parseBatchKey), READS_AT_A_TIME, async (key) => {
+    // A prune may have deleted the batch since it was listed.
+    const read = await readUnlessNewer(repository, key, (bytes) => decodeBatch(key, bytes));
+    return read === undefined || read.ok ? [] : [{ key, problem: read.problem }];
+  });
+  return found.flat();
 }
 
 /** Lists the entries in the batches of the open periods. It reads only the newest intact batch of each. */

@@ -7,6 +7,8 @@ import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { ranges } from '../../../core/text.ts';
 import type { ObjectProblem } from '../../checks/problem.ts';
 import { describeProblem, toMissing } from '../../checks/problem.ts';
+import type { Repository } from '../../repository.ts';
+import { findOriginalKey } from '../inheritance/author.ts';
 import { toPrefix } from '../inheritance/record.ts';
 import type { SnapshotRef } from '../snapshots/format.ts';
 import type { Piece } from './cover.ts';
@@ -48,8 +50,31 @@ interface GapCauses extends Pick<Resolution, 'lost' | 'manifestProblem'> {
   readonly unreadable: ReadonlyMap<string, ObjectProblem>;
 }
 
-/** Divides a gap into holes, each with the object that is to blame for it. */
-export function explainGap(
+/**
+ * Divides gaps into holes, each with the object that is to blame for it. A missing inherited object is named by the key
+ * under which it was stored, because the operator must put it back there. Damage is recorded under the heir's key.
+ */
+export async function explainGaps(
+  repository: Repository,
+  own: LogletLocation,
+  gaps: readonly Span[],
+  causes: GapCauses,
+): Promise<Hole[]> {
+  const hidden = new Set(repository.hiddenKeys?.());
+  const holes: Hole[] = [];
+  for (const hole of gaps.flatMap((gap) => explainGap(own, gap, causes))) {
+    const { problem } = hole;
+    const isGone = problem?.state === 'missing' && !hidden.has(problem.key);
+    holes.push(
+      isGone
+        ? { ...hole, problem: { ...problem, key: await findOriginalKey(repository, problem.key) } }
+        : hole,
+    );
+  }
+  return holes;
+}
+
+function explainGap(
   own: LogletLocation,
   gap: Span,
   { manifestProblem, lost, unreadable }: GapCauses,

@@ -23,7 +23,7 @@ import type { Piece } from './cover.ts';
 import { Cover } from './cover.ts';
 import { DataIndex, DataOutline } from './dataIndex.ts';
 import type { Need } from './needs.ts';
-import { explainGap, type Hole, type Resolution } from './resolution.ts';
+import { explainGaps, type Resolution } from './resolution.ts';
 import type { RestoredSpan } from './restoredLoglets.ts';
 import { findProofOfKind, isRestoredLoglet, listRestoredSpans } from './restoredLoglets.ts';
 
@@ -164,11 +164,10 @@ export class Resolver {
       if (cover.lacks(object) && (await this.#assembler.canAssemble(own, object)))
         cover.addAssembled(own, object);
 
-    const holes = cover.gaps.flatMap((gap): Hole[] =>
-      isDismissed
-        ? [gap]
-        : explainGap(own, gap, { manifestProblem, lost: unusable, unreadable: this.#unreadable }),
-    );
+    const causes = { manifestProblem, lost: digests, unreadable: this.#unreadable };
+    const holes = isDismissed
+      ? cover.gaps
+      : await explainGaps(this.archive.repository, own, cover.gaps, causes);
     return { pieces: cover.pieces, holes, lost, manifestProblem, proof: usesProof ? proof : undefined };
   }
 

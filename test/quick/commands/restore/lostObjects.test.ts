@@ -6,6 +6,7 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
 import { repositoryIdentity } from '../../../../src/repository/identity.ts';
 import { readLinks } from '../../../../src/repository/native/lineage/graph.ts';
+import { findDamagedLeftovers } from '../../../../src/repository/native/moments/periods.ts';
 import { findClaimed } from '../../../../src/repository/native/resolve/claims.ts';
 import { lockNewestBackup } from '../../../../src/repository/native/snapshots/locks.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
@@ -123,4 +124,34 @@ test('a restore whose record may not be read is a link without an origin, and st
     { clusterId: site.configured, records: expect.any(Array), failure },
   ]);
   await expect(findClaimed(repository, { keys: await site.listObjects(CLUSTER_ID) })).rejects.toBe(failure);
+});
+
+test('a cluster that was backed up stays the current one when the record of its finished restore is lost', async () => {
+  const site = await RestoredSite.withHistory();
+  site.lose();
+  await site.restore();
+  await site.archive('X');
+  await deleteKeys(site, /-replacement\.restore$/);
+  site.lose();
+  expect(await site.restore()).toBe('abcdefgX');
+});
+
+test('a missing inherited object is reported under the key at which it was stored', async () => {
+  const site = await RestoredSite.withHistory();
+  const [key] = await site.listObjects();
+  site.lose();
+  await site.restore();
+  await site.archive('X');
+  await site.world.repository.delete(key);
+  expect((await assess(site.open().cluster)).archive.problems).toMatchObject([{ key, state: 'missing' }]);
+});
+
+test('a damaged batch of a compacted period is found, and costs nothing', async () => {
+  const site = await RestoredSite.withHistory();
+  await site.compact();
+  const key = (await site.listArchiveKeys(CLUSTER_ID)).findLast((one) => one.endsWith('.batch'));
+  await site.rot(key);
+  expect(await findDamagedLeftovers(site.open().archive)).toMatchObject([{ key }]);
+  site.lose();
+  expect(await site.restore()).toBe('abcdefg');
 });
