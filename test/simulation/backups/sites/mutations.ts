@@ -141,6 +141,12 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
     'deletions',
   ),
   mutation(
+    'the restore of one log overlooks the loglets outside its chain',
+    'of listOutsideChain(await archive.loglets(), chain))',
+    'of [])',
+    'deletions',
+  ),
+  mutation(
     'the restore of one log reads only its own objects',
     'const { pieces } = await resolver.verify(need, () => true,',
     `resolver = new resolver.constructor(resolver.archive, { purpose: 'repair' });

@@ -34,6 +34,8 @@ const SEQUENCES: Readonly<Record<number, Script>> = {
   1: { past: ['work', 'restore latest'], expiring: [0, 1] },
   2: { past: ['kill the follower'], victims: /\.open\b/ },
   3: { past: ['name a point', 'make a copy', 'name a point of the copy'], victims: /\.entries\b/ },
+  4: { past: ['work', 'restore latest', 'work'], victims: /\/logs\// },
+  5: { past: ['work', 'restore latest', 'work'], victims: /\.restore\b/ },
 };
 const SEQUENCE_EVERY = 10;
 
