@@ -93,6 +93,11 @@ export function restoredLoglet(pointId: string, owner: string, tries: number): L
   return logletId(restoredPrefix(pointId, owner) + (ALPHABET[tries] ?? '0').padStart(TRY_LENGTH, '0'));
 }
 
+/** The time at which a ULID was made, by its maker's clock. */
+export function timeOfId(id: string): number {
+  return [...id.slice(0, TIME_LENGTH)].reduce((time, digit) => time * 32 + ALPHABET.indexOf(digit), 0);
+}
+
 export function isRestoredFrom(pointId: string, owner: string, loglet: LogletId): boolean {
   return loglet.startsWith(restoredPrefix(pointId, owner));
 }

@@ -1,9 +1,9 @@
-import { decodeTime } from 'ulidx';
 import { type Span, union } from '../../../core/archive.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import type { LogletId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
 import { listOutsideChain } from '../../../core/native/outsideChain.ts';
+import { timeOfId } from '../../../core/native/restorePoint.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { toNativeCut } from '../../../repository/native/resolve/open.ts';
 import type { Resolver } from '../../../repository/native/resolve/resolver.ts';
@@ -49,7 +49,7 @@ async function findCutWith(
 ): Promise<string | undefined> {
   const successor = segments.find(({ start }) => start >= to);
   const ids = [generation.recoveryId, ...(successor ? [successor.logletId] : [])];
-  for (const at of [Infinity, ...ids.map((id) => decodeTime(id))]) {
+  for (const at of [Infinity, ...ids.map(timeOfId)]) {
     const { cut } = await searchCuts(new RestorePoints(repository), clusterId, at);
     if (cut === undefined) continue;
     const { logs } = cut.moment === undefined ? cut : toNativeCut(clusterId, cut.moment);

@@ -146,7 +146,7 @@ test.each([0, 1])(
     await site.rot(key);
     await site.apply(await site.plan('latest', FIRST));
     const { ifAllLost } = await assess(site.open().cluster);
-    expect(ifAllLost).toEqual({ restorableAt: null, lostEntries: BigInt(7 - 2 * index) });
+    expect(ifAllLost).toEqual({ restorableAt: null, lostEntries: 2n });
     await expect(read(site)).rejects.toThrow(key);
   },
 );

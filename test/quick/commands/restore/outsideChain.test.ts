@@ -4,6 +4,7 @@ import { rebuildKind } from '../../../../src/commands/rebuild-metastore/native/p
 import { observeAndPlan, restoreKind } from '../../../../src/commands/restore/native/log/plan.ts';
 import { observePast } from '../../../../src/commands/restore/native/past/observe.ts';
 import { logId } from '../../../../src/core/ids.ts';
+import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { admit } from '../../../simulation/backups/commands.ts';
 import { LOG } from '../../../support/cluster.ts';
@@ -49,6 +50,8 @@ test.each([[['a', 'b']], [[]]])(
     await rebuild(site);
     const { cluster, archive } = site.open();
     expect(await site.advice()).toBe(`vlog-dr restore ${LOG}`);
+    // A later moment follows the rebuilt chain, so it lacks those entries.
+    await new Archiver(site.open()).runRound({ isLast: true });
     const plan = await observeAndPlan({ cluster, archive }, LOG, new Set());
     expect(restoreKind.text(plan, {})).not.toMatch(/not backed up|LOST|holds none|verify --apply/);
     const [, , wanted, , as] = restoreKind.wayWithoutLoss(plan, {}).args;

@@ -26,7 +26,7 @@ test.each([1, 2, 3])('sites that share a repository get their own history back: 
   expect((verdicts['latest restored'] ?? 0) + (verdicts['time restored'] ?? 0)).toBeGreaterThan(1);
 });
 
-test.each([1, 2, 3])('what the reports offer after a deletion is restored: seed %i', async (seed) => {
+test.each([1, 2, 3, 4, 5])('what the reports offer after a deletion is restored: seed %i', async (seed) => {
   const { violations, verdicts } = await runBackupSeed(seed, { profile: 'deletions' });
   expect(violations).toEqual([]);
   expect(verdicts['single logs restored']).toBeGreaterThan(0);
