@@ -135,7 +135,7 @@ export class ClusterHistories {
     return inferRestore({ origin, own, source, isFinished: await this.#hasAllLogs(origin) }, this.#origins);
   }
 
-  /** A cluster is backed up only once its restore has finished, so a cut with all logs stands in for a lost last record. */
+  /** A cluster is backed up only once its restore has finished, so a cut with all logs proves that without the last record. */
   async #hasRun({ clusterId, logs, restoredAt }: Origin): Promise<boolean> {
     const search = () => ignorePortError(() => searchCuts(this.points, clusterId, Infinity), 'denied');
     const cut = (await ignoreDrError(search))?.cut;
