@@ -212,7 +212,9 @@ export const ERROR_CATALOGUE = {
   E_METASTORE_UNAVAILABLE: {
     title: 'The MetaStore does not answer',
     exit: EXIT.unreachable,
-    hint: 'Appends continue without the MetaStore, but no log can be reconfigured.',
+    hint:
+      'Try again when the MetaStore answers. Until then, no log can be restored or reconfigured, ' +
+      'and only logs that are already open accept appends.',
   },
   E_REPOSITORY_UNAVAILABLE: {
     title: 'The repository cannot be used',

@@ -5,8 +5,8 @@ import { pollUntil } from '../../../system/retry.ts';
 import type { Cluster } from '../cluster.ts';
 
 /** This is long enough for the restart of a process or a container. */
-const RETURN_MS = 60_000;
-const POLL_MS = 500;
+export const RETURN_MS = 60_000;
+export const POLL_MS = 500;
 
 /**
  * Waits for the servers of a restore while they restart. Continuing without a server means copying everything

@@ -3,6 +3,7 @@ import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { refusal } from '../../../../core/errors.ts';
 import { describeLogGaps } from '../../../../core/native/restorePoint.ts';
 import { listOf, plural } from '../../../../core/text.ts';
+import { ReturningMetaStore } from '../../../../engines/native/restore/returningMetaStore.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';
 import { endingText, titleOf } from '../../../../plans/text.ts';
@@ -42,7 +43,7 @@ export const restoreAsKind: NativePlanKind<RestoreAsPlan> = {
     const cut = await openPlannedCut(withSharedBatches(archive.repository), point);
     await runProcedure(restoreAsSteps(plan), {
       ...cut,
-      cluster: { ...cluster, snapshots, archive },
+      cluster: { ...new ReturningMetaStore(cluster).wrap(cluster), snapshots, archive },
       plan,
       journal,
     });

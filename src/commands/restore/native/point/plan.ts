@@ -5,6 +5,7 @@ import { exportLaterCommand } from '../../../../core/native/restoreState.ts';
 import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
 import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
+import { ReturningMetaStore } from '../../../../engines/native/restore/returningMetaStore.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner } from '../../../../plans/steps.ts';
@@ -48,13 +49,15 @@ export const createRestorePointKind = (
     `bring back ${listed(unheard)} (with the original disks), and run \`${nextCommand('assess')}\`.`,
   exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_RESTORABLE'),
-  apply: async (plan, { cluster, journal, connectAs, adoptClusterId }) => {
+  apply: async (plan, { cluster: configured, journal, connectAs, adoptClusterId }) => {
+    const returning = new ReturningMetaStore(configured);
+    const cluster = returning.wrap(configured);
     const { repository } = requireArchive(cluster);
     const { newClusterId } = plan;
     const cut =
       opened.get(plan.point.id) ?? (await openPlannedCut(withSharedBatches(repository), plan.point));
     for (const key of plan.bypassed ?? []) cut.resolver.avoid(key);
-    const target = newClusterId === undefined ? cluster : await connectAs(newClusterId);
+    const target = newClusterId === undefined ? cluster : returning.wrap(await connectAs(newClusterId));
     const uncopied = await applyRestorePoint({ ...cut, cluster, target, plan, journal, adoptClusterId });
     const restored = plan.logs.map(({ logId, from, end }) => ({ logId, from, end }));
     const recorded = await readRestoreState(target);
