@@ -5,7 +5,7 @@ import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { DrError, isPortError, messageOf, PortError, RepositoryFull } from '../../core/errors.ts';
-import { INPUT_LIMITS } from '../../core/limits.ts';
+import { OverLimit } from '../../core/limits.ts';
 import { processBudget } from '../../system/budget.ts';
 import { mapAhead } from '../../system/concurrency.ts';
 import {
@@ -30,6 +30,7 @@ import {
 } from '../repository.ts';
 import { explainMissingMount, recordMount } from './mounts.ts';
 import { type Access, type FailedAttempt, type Pauses, Retries } from './retries.ts';
+import { findSizeLimit } from './sizeLimit.ts';
 
 /**
  * The directory in which files are written before they get their names. It is on the same file system, and is
@@ -81,7 +82,12 @@ class FileRepository implements Repository {
   }
 
   get(key: string): Promise<Uint8Array | undefined> {
-    return this.#read(key, (path) => readBytes(path, INPUT_LIMITS.objectBytes));
+    const limit = findSizeLimit(key);
+    return this.#read(key, (path) =>
+      readBytes(path, limit.storedBytes).catch((error: unknown) => {
+        throw error instanceof OverLimit ? limit.refuse() : error;
+      }),
+    );
   }
 
   getRange(key: string, { from, length }: { from: number; length: number }): Promise<Uint8Array | undefined> {

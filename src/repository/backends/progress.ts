@@ -1,11 +1,14 @@
 import { Readable } from 'node:stream';
-import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
+import { INPUT_LIMITS, OverLimit, tooLarge } from '../../core/limits.ts';
 import { collectChunks } from '../../system/input.ts';
+import type { SizeLimit } from './sizeLimit.ts';
 
 /** One attempt at a request. It is aborted after `timeoutMs` without progress. */
 export interface Attempt {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
+  /** Present if the request downloads an object. */
+  readonly sizeLimit?: SizeLimit;
   /** Restarts the timeout. The next progress is due within `withinMs`, by default `timeoutMs`. */
   progress(withinMs?: number): void;
 }
@@ -49,15 +52,17 @@ export async function withTimeout<T>(
  */
 export function readChunks(
   body: AsyncIterable<unknown>,
-  { progress }: Attempt,
+  { progress, sizeLimit }: Attempt,
   declaredBytes: () => number,
 ): Promise<Buffer[]> {
-  const [limit, subject] = [INPUT_LIMITS.objectBytes, 'The object'];
+  const [limit, subject] = [sizeLimit?.storedBytes ?? INPUT_LIMITS.objectBytes, 'The object'];
   const onChunk = (): void => {
     if (declaredBytes() > limit) throw tooLarge(limit, subject);
     progress();
   };
-  return collectChunks(body, { limit, subject, onChunk });
+  return collectChunks(body, { limit, subject, onChunk }).catch((error: unknown) => {
+    throw error instanceof OverLimit && sizeLimit !== undefined ? sizeLimit.refuse() : error;
+  });
 }
 
 /** An upload of at most this size is sent in one piece. */

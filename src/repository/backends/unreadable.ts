@@ -5,6 +5,7 @@ import type { ListRequest, Page } from './listing.ts';
 import type { Attempt } from './progress.ts';
 import type { Requester, Service } from './requester.ts';
 import { UNREADABLE_ON_MINIO } from './retries.ts';
+import { findSizeLimit } from './sizeLimit.ts';
 
 /** The number of other objects that are tried before the store counts as failing. */
 const CONTROLS = 3;
@@ -53,7 +54,7 @@ async function tryDownload<T>(
   const watched = async (one: Attempt): Promise<T> => {
     isSuspect = false;
     try {
-      return await request(one);
+      return await request({ ...one, sizeLimit: findSizeLimit(key) });
     } catch (error) {
       // An attempt that timed out was aborted by this client.
       if (!one.signal.aborted) isSuspect = mayBeDamage(client.describe(error));
@@ -79,7 +80,7 @@ async function servesOthers(store: Store, key: string): Promise<boolean> {
     if (names === undefined) return false;
     for (const name of names.filter((one) => one !== prefix + key && !tried.has(one))) {
       const bytes = await ignorePortError(() =>
-        requests.read(`get ${name}`, (one) => client.read(name, one)),
+        requests.read(`get ${name}`, (one) => client.read(name, { ...one, sizeLimit: findSizeLimit(name) })),
       );
       if (bytes !== undefined) return true;
       if (tried.add(name).size === CONTROLS) return false;

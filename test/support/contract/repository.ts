@@ -52,6 +52,15 @@ export function repositoryContract(name: string, start: () => Promise<Repository
       expect([second, await repository.get('k')].map((read) => content.equals(read))).toEqual([true, true]);
     });
 
+    test('an object that is much larger than its name states is damaged', async () => {
+      const key = `a/0-1-0000000165-${'a'.repeat(64)}.entries`;
+      await repository.put(key, Buffer.alloc(2 * 1024 * 1024));
+      await expect(repository.get(key)).rejects.toMatchObject({
+        failure: 'corrupt',
+        detail: 'it is larger than the 165 bytes that its name states',
+      });
+    });
+
     test('putIfAbsent never overwrites an existing value', async () => {
       expect(await repository.putIfAbsent('k', bytes('first'))).toBe('created');
       expect(await repository.putIfAbsent('k', bytes('second'))).toBe('exists');

@@ -1,3 +1,4 @@
+import { findSizeLimit } from '../../../src/repository/backends/sizeLimit.ts';
 import { isInRange, type ListOptions } from '../../../src/repository/keyRange.ts';
 import {
   isRepositoryKey,
@@ -27,6 +28,8 @@ export class MemoryRepository implements Repository {
   }
 
   async get(key: string): Promise<Uint8Array | undefined> {
+    const limit = findSizeLimit(key);
+    if ((this.#objects.get(key)?.length ?? 0) > limit.storedBytes) throw limit.refuse();
     return this.#objects.get(key)?.slice();
   }
 

@@ -39,11 +39,13 @@ export function limitsPage(): string {
     ...section('Objects in the repository', [
       ['An object that is read whole', size(limit.objectBytes)],
       ['A JSON document', size(limit.textBytes)],
+      ['A data object', 'The size in its name'],
       ['A compressed data object, after decompression', size(limit.inflatedDataBytes)],
       ['The packed segments of a chain, after decompression', size(limit.inflatedSegmentsBytes)],
       ['A batch of the native archive, after decompression', size(limit.inflatedBatchBytes)],
       ["A batch or a chunk of Restate's records, after decompression", size(limit.inflatedRecordsBytes)],
     ]),
+    'A stored object that exceeds its limit counts as damaged, and is not read. The limit leaves room for the signature and the encryption.',
     ...section('Requests and replies', [
       ['A request to `serve metastore`', size(limit.metaStoreRequestBytes)],
       [
