@@ -1,6 +1,8 @@
 import { attempt, isPortError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logletId } from '../../../core/ids.ts';
+import { lastSegment } from '../../../core/native/chain.ts';
+import { isOnEnsemble } from '../../../core/native/ensemble.ts';
 import { describeFullDisks } from '../../../core/native/restorePoint.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
 import { placeFirst } from '../../../log/client/createLog.ts';
@@ -9,6 +11,7 @@ import { inBrackets } from '../../../log/client/reconfigure/provision.ts';
 import type { LogServer } from '../../../log/logServer.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 
 /** Lists the reasons why the configured policy cannot place a restored log on these servers. Pure. */
 export function findPlacementProblems(
@@ -26,6 +29,22 @@ export function findPlacementProblems(
     ({ serverId, room }) => room === 'none' && choice.nodeset.some((member) => member.serverId === serverId),
   );
   return full.length === 0 ? [] : [`${describeFullDisks(full)} Enlarge it, or free space on it.`];
+}
+
+/** Lists the restored logs whose history or open segment has fewer servers than the configuration could give it. */
+export async function listNarrowLogs(
+  { metaStore, logServers, ensemble, policy }: Cluster,
+  logs: readonly { readonly logId: LogId }[],
+): Promise<LogId[]> {
+  const wanted = Math.min(policy.nodesetSize, logServers.size - (ensemble === undefined ? 0 : 1));
+  const chains = await eachLog(logs, ({ logId }) => metaStore.get(logId));
+  return chains.flatMap((chain) => {
+    if (chain === undefined) return [];
+    const ends = [...chain.segments.filter(({ index }) => index === 0), lastSegment(chain)];
+    return ends.some((segment) => !isOnEnsemble({ segment }) && segment.nodeset.length < wanted)
+      ? [chain.logId]
+      : [];
+  });
 }
 
 /** Throws unless these credentials may change the MetaStore and the servers. Changes nothing. */

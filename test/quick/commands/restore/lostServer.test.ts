@@ -79,8 +79,8 @@ async function restoreWithOutage(
   const wrap = (port) => (port === server ? withMethods(port, { [method]: fail }) : port);
   const plan = await site.plan('latest', options);
   const startedAt = clock.now();
-  const { exit = 0 } = await site.apply(plan, wrap);
-  return { site, exit, tookMs: clock.now() - startedAt };
+  const { exit = 0, next } = await site.apply(plan, wrap);
+  return { site, exit, next, tookMs: clock.now() - startedAt };
 }
 
 /** The tails of the restored loglets on each of these servers. */
@@ -101,8 +101,9 @@ test.each([
   { method: 'repair', awayMs: 45_000 },
   { method: 'repair', awayMs: 45_000, appendFirst: true },
 ])('a restore waits for a server that restarts (%o)', async (outage) => {
-  const { site, exit } = await restoreWithOutage(outage);
+  const { site, exit, next } = await restoreWithOutage(outage);
   expect(exit).toBe(0);
+  expect(String(next)).toBe('vlog-dr verify');
   expect(await readRestoredTails(site)).toEqual([[7n], [7n], [7n]]);
   expect((await texts(site.log())).join('')).toBe('abcdefg');
 });
@@ -138,3 +139,14 @@ test('a repair gives the history and the open segment their copies after the ser
   for (const id of ['s1', 's3']) site.world.server(id).kill();
   expect((await texts(site.log(), { to: 8n })).join('')).toBe('abcdefgX');
 });
+
+test.each([{}, { appendFirst: true }])(
+  'a restore on too few servers leads to the repair (%o)',
+  async (order) => {
+    const { site, next } = await restoreWithOutage({ awayMs: Infinity, ...order });
+    expect(String(next)).toBe('vlog-dr assess');
+    site.world.server('s2').restart();
+    await site.archive('X');
+    expect(await site.advice()).toBe('vlog-dr repair');
+  },
+);

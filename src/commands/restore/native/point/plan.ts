@@ -2,9 +2,10 @@ import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { exportLaterCommand } from '../../../../core/native/restoreState.ts';
-import { listed, listOf, plural, truncateLines } from '../../../../core/text.ts';
+import { listed, listOf, logsText, plural, truncateLines } from '../../../../core/text.ts';
 import { requireArchive } from '../../../../engines/native/cluster.ts';
 import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
+import { listNarrowLogs } from '../../../../engines/native/restore/placeRestored.ts';
 import { ReturningMetaStore } from '../../../../engines/native/restore/returningMetaStore.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
@@ -78,6 +79,11 @@ export const createRestorePointKind = (
     // Another run may have made the restore a copy since this plan was made.
     const { replaces } = recorded ?? plan;
     const [unsaved] = (plan.later ?? []).map(({ logId }) => logId).sort();
+    const narrow = await listNarrowLogs(target, restored);
+    const afterwards =
+      unsaved === undefined || replaces.length === 0
+        ? nextCommand('verify')
+        : exportLaterCommand(target.clusterId, unsaved);
     return {
       results: { restored },
       text: listOf(
@@ -86,13 +92,14 @@ export const createRestorePointKind = (
         timingText(plan),
         ...losses,
         replaces.length === 0 && roleText({ ...plan, replaces }),
+        narrow.length > 0 &&
+          `WARN: the entries of ${logsText(narrow)} have fewer copies than \`nodesetSize\` asks for. ` +
+            'Bring back or admit the missing servers, and then run `vlog-dr repair --apply`.',
         laterText(plan, true),
         newIdText(recorded),
       ).join('\n'),
-      next:
-        unsaved === undefined || replaces.length === 0
-          ? nextCommand('verify')
-          : exportLaterCommand(target.clusterId, unsaved),
+      // A server may have to be started or admitted before a repair can use it, and `assess` knows which.
+      next: narrow.length > 0 ? nextCommand('assess') : afterwards,
       exit: losses.length === 0 ? EXIT.done : EXIT.attention,
     };
   },
