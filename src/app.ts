@@ -149,7 +149,7 @@ export async function createApp(
         defer,
       });
     },
-    openSpool: () => opened(createSpool()),
+    openSpool: (options) => opened(createSpool(options)),
     readMemberList,
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/metastore/openAdmin.ts');

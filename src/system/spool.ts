@@ -32,8 +32,8 @@ export function createSpool({ directory = tmpdir(), memoryBytes = MEMORY_BYTES }
         await file.appendFile(chunk);
       } catch (cause) {
         throw new DrError('E_DISK', {
-          message: `The input could not be copied to ${directory} (${messageOf(cause)}). Nothing was changed.`,
-          hint: 'Set TMPDIR to a directory that has room for the whole input, and run the command again.',
+          message: `The entries could not be copied to ${directory} (${messageOf(cause)}). Nothing was changed.`,
+          hint: 'Set TMPDIR to a directory that has room for all of them, and run the command again.',
           context: { path: directory },
           cause,
         });

@@ -3,7 +3,6 @@ import { type Command, confirmApply } from '../../cli/app.ts';
 import { parseLogId } from '../../cli/options.ts';
 import { sameCommand } from '../../cli/typed.ts';
 import type { Span } from '../../core/archive.ts';
-import { describeEntry } from '../../core/codec/exportedEntry.ts';
 import { nextCommand } from '../../core/commandLine.ts';
 import { sumBy } from '../../core/compare.ts';
 import { describeDurability } from '../../core/durability.ts';
@@ -32,6 +31,7 @@ import { type Unread, unreadText } from '../../log/client/checkTail.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../shared/app.ts';
 import { dismissKind, planDismiss } from './dismissal.ts';
+import { ReadDocument } from './readDocument.ts';
 
 /**
  * `log append LOG`: appends one entry for each line of stdin. A line is either the payload itself or output
@@ -82,7 +82,7 @@ export const logCreateCommand: Command<App, 'log create'> = async (app, [name = 
   return EXIT.done;
 };
 
-/** The JSON document must fit in memory. Its `next` field tells the caller where to continue. */
+/** The caller must be able to parse the JSON document. Its `next` field tells the caller where to continue. */
 const JSON_LIMIT = 10_000;
 
 /**
@@ -94,7 +94,7 @@ export const logReadCommand: Command<App, 'log read'> = async (app, [name = ''],
   const from = options.position('from') ?? (await log.chain()).trimPoint;
   const to = options.position('to');
   const limit = options.count('limit', 1) ?? (app.flags.json ? JSON_LIMIT : Infinity);
-  const entries: object[] = [];
+  const document = app.flags.json ? new ReadDocument(app) : undefined;
   const reading = log.readToEnd({ from, ...(to !== undefined && { to }) });
   let next = from;
   let unread: Unread | undefined;
@@ -105,12 +105,12 @@ export const logReadCommand: Command<App, 'log read'> = async (app, [name = ''],
       break;
     }
     const chunk = value.slice(0, left);
-    if (app.flags.json) for (const entry of chunk) entries.push(describeEntry(entry));
+    if (document !== undefined) await document.add(chunk);
     else await app.out.bytes(formatLines(chunk, options.flag('positions')));
     left -= chunk.length;
     next += BigInt(chunk.length);
   }
-  if (app.flags.json) app.out.result({ logId: name, from, next, unread: unread ?? null, entries }, () => '');
+  await document?.print({ logId: name, from, next, unread: unread ?? null });
   if (unread === undefined) return EXIT.done;
   app.reporter.warn(`${unreadText(name, unread)} Run \`vlog-dr assess\` to see what to do.`);
   return EXIT.unreachable;

@@ -19,7 +19,7 @@ export interface App extends PlanApp<AnyConnection>, Drivers {
   /** The credential files that the command line or the environment names. */
   readonly givenCredentials: CredentialFiles;
   /** The spool is discarded when the command ends. */
-  openSpool(): Spool;
+  openSpool(options?: { readonly memoryBytes: number }): Spool;
   /** The store of command runs. */
   runs(config: AnyConfig): RunStore;
   /**

@@ -1,12 +1,15 @@
+import { isUtf8 } from 'node:buffer';
 import { z } from 'zod';
 import { sha256 } from '../canonical.ts';
 import type { LogletId } from '../ids.ts';
 import type { Entry } from '../native/chain.ts';
 import { decodeJson } from './chain.ts';
-import { toJson } from './common.ts';
+import { toBuffer, toJson } from './common.ts';
+
+export type ShownEntry = Pick<Entry, 'position' | 'payload'>;
 
 /** An entry as `log read --json` shows it. */
-export function describeEntry({ position, payload }: Entry): object {
+export function describeEntry({ position, payload }: ShownEntry): object {
   const text = decodeText(payload);
   return {
     position,
@@ -27,12 +30,41 @@ function decodeText(payload: Uint8Array): string | undefined {
   }
 }
 
-/** Formats one line of the output of `log export`. */
+/** A multiple of three, so that the base64 of a slice needs no padding. */
+const SLICE_BYTES = 48 * 1024;
+
+/**
+ * Yields the text that `format` makes of an entry's description. A large entry comes in pieces, because its JSON can
+ * be seven times as long as its payload. `format` must add no empty string of its own.
+ */
+export function* formatEntry(entry: ShownEntry, format: (described: object) => string): Iterable<string> {
+  const { position, payload } = entry;
+  if (payload.length <= SLICE_BYTES) return yield format(describeEntry(entry));
+  const isText = isUtf8(payload);
+  const outline = format({ position, sha256: sha256(payload), ...(isText && { text: '' }), base64: '' });
+  const parts = outline.split('""');
+  yield `${parts[0]}"`;
+  if (isText) {
+    const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+    for (const slice of sliceUp(payload))
+      yield JSON.stringify(decoder.decode(slice, { stream: true })).slice(1, -1);
+    yield `"${parts[1]}"`;
+  }
+  for (const slice of sliceUp(payload)) yield slice.toString('base64');
+  yield `"${parts.at(-1)}`;
+}
+
+function* sliceUp(payload: Uint8Array): Iterable<Buffer> {
+  for (let at = 0; at < payload.length; at += SLICE_BYTES)
+    yield toBuffer(payload.subarray(at, at + SLICE_BYTES));
+}
+
+/** Yields the pieces of one line of the output of `log export`. */
 export function exportedLine(
   entry: Entry,
   from: { readonly logletId: LogletId; readonly acknowledged: 'yes' | 'perhaps' },
-): string {
-  return `${toJson({ ...from, ...describeEntry(entry) })}\n`;
+): Iterable<string> {
+  return formatEntry(entry, (described) => `${toJson({ ...from, ...described })}\n`);
 }
 
 type ExportedLine =

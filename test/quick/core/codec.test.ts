@@ -118,7 +118,7 @@ describe('decoding a loglet copy that a server sends', () => {
 describe('an exported entry', () => {
   const entry = (payload: Uint8Array) => ({ position: 7n, payload, crc: crc32c(payload) });
   const line = (payload: Uint8Array) =>
-    exportedLine(entry(payload), { logletId: logletId('A'), acknowledged: 'perhaps' });
+    [...exportedLine(entry(payload), { logletId: logletId('A'), acknowledged: 'perhaps' })].join('');
   const [words, binary] = [Buffer.from('ok'), Buffer.from([0xff, 0x00])];
 
   test('also shows its payload as text if the payload is text', () => {

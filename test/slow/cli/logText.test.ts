@@ -26,7 +26,7 @@ async function append(stdin: string | Uint8Array, ...flags: string[]) {
 
 function exported(text: string): string {
   const entry = { position: 7n, payload: Buffer.from(text), crc: 0 };
-  return exportedLine(entry, { logletId: logletId('A'), acknowledged: 'yes' });
+  return [...exportedLine(entry, { logletId: logletId('A'), acknowledged: 'yes' })].join('');
 }
 
 const BOM = '\ufeff';

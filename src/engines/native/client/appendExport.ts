@@ -8,7 +8,7 @@ import {
   type AppendedLines,
   appendAll,
   describeOversized,
-  splitLines,
+  scanLines,
   untilInterrupted,
   withoutByteOrderMark,
 } from './appendLines.ts';
@@ -47,7 +47,11 @@ async function checkExport(chunks: AsyncIterable<Uint8Array>): Promise<void> {
 }
 
 function splitExport(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-  return splitLines(withoutByteOrderMark(chunks), INPUT_LIMITS.exportedLineBytes, invalidExport);
+  return scanLines(withoutByteOrderMark(chunks), {
+    longest: INPUT_LIMITS.exportedLineBytes,
+    refuse: invalidExport,
+    isReused: true,
+  });
 }
 
 async function* decodeEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {

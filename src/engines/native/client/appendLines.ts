@@ -120,32 +120,51 @@ function dropMark(head: Buffer): Buffer {
  * Splits a stream into lines without their terminators. The last line needs no terminator. The bytes are not
  * decoded.
  */
-export async function* splitLines(
+export function splitLines(
   chunks: AsyncIterable<Uint8Array>,
   longest: number = LIMITS.entryBytes,
-  refuse = refused,
 ): AsyncGenerator<Uint8Array> {
-  // The pieces of a line are joined once, at its end. Joining them for each chunk would take quadratic time.
-  let pieces: Uint8Array[] = [];
+  return scanLines(chunks, { longest, refuse: refused, isReused: false });
+}
+
+interface LineOptions {
+  readonly longest: number;
+  readonly refuse: (problem: string) => DrError;
+  /** Each line is overwritten by the next one. Very long lines would otherwise pile up as garbage. */
+  readonly isReused: boolean;
+}
+
+export async function* scanLines(
+  chunks: AsyncIterable<Uint8Array>,
+  { longest, refuse, isReused }: LineOptions,
+): AsyncGenerator<Uint8Array> {
+  // Only the pages that a line reaches take memory.
+  let held = Buffer.allocUnsafeSlow(longest + 1);
   let length = 0;
   let number = 1;
+  const hold = (piece: Uint8Array): void => {
+    if (length + piece.length > held.length) held = Buffer.concat([held.subarray(0, length), piece]);
+    else held.set(piece, length);
+    length += piece.length;
+  };
+  const takeLine = (): Uint8Array =>
+    isReused ? held.subarray(0, length) : Buffer.from(held.subarray(0, length));
   for await (const chunk of chunks) {
     let start = 0;
     for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
-      const line =
-        length === 0 ? chunk.slice(start, end) : Buffer.concat([...pieces, chunk.subarray(start, end)]);
+      if (length > 0) hold(chunk.subarray(start, end));
+      const line = length === 0 ? chunk.slice(start, end) : takeLine();
       yield line.at(-1) === 13 ? line.subarray(0, -1) : line;
-      pieces = [];
       length = 0;
       number += 1;
       start = end + 1;
     }
-    pieces.push(chunk.slice(start));
-    length += chunk.length - start;
     // The extra byte may be the carriage return of a line that is exactly at the limit.
-    if (length > longest + 1) throw refuse(`Line ${number} is longer than ${longest} bytes.`);
+    if (length + chunk.length - start > longest + 1)
+      throw refuse(`Line ${number} is longer than ${longest} bytes.`);
+    hold(chunk.subarray(start));
   }
-  if (length > 0) yield Buffer.concat(pieces);
+  if (length > 0) yield takeLine();
 }
 
 /**

@@ -69,7 +69,7 @@ export async function* displacedLines(
       if (entry.position < next || entry.position >= span.to) continue;
       written.entries += 1;
       next = entry.position + 1n;
-      yield exportedLine(entry, { logletId, acknowledged: 'yes' });
+      yield* exportedLine(entry, { logletId, acknowledged: 'yes' });
     }
   }
 }

@@ -40,7 +40,7 @@ export async function* heldLines(
     for await (const entry of readEntries(readers, holding, written)) {
       const acknowledged = entry.position < holding.acknowledged ? 'yes' : 'perhaps';
       written.entries += 1;
-      yield exportedLine(entry, { logletId: holding.logletId, acknowledged });
+      yield* exportedLine(entry, { logletId: holding.logletId, acknowledged });
     }
   }
 }
