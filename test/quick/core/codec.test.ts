@@ -121,6 +121,14 @@ describe('an exported entry', () => {
     [...exportedLine(entry(payload), { logletId: logletId('A'), acknowledged: 'perhaps' })].join('');
   const [words, binary] = [Buffer.from('ok'), Buffer.from([0xff, 0x00])];
 
+  test.each(['é€😀\\u0001', '\\u00e9é', '\\u20ac€', '\\\\u00e9à'])(
+    'has the same bytes however %s is escaped',
+    (text) => {
+      const payload = Buffer.from(JSON.parse(`"${text}"`));
+      expect(decodeExportedLine(Buffer.from(`{"text":"${text}"}`))).toEqual({ kind: 'entry', payload });
+    },
+  );
+
   test('also shows its payload as text if the payload is text', () => {
     expect([words, binary].map(entry).map(describeEntry)).toStrictEqual([
       { position: 7n, sha256: sha256(words), text: 'ok', base64: 'b2s=' },
