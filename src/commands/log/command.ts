@@ -82,7 +82,7 @@ export const logCreateCommand: Command<App, 'log create'> = async (app, [name = 
   return EXIT.done;
 };
 
-/** The caller must be able to parse the JSON document. Its `next` field tells the caller where to continue. */
+/** The caller must be able to parse the JSON document. Its `next` field shows where to continue. */
 const JSON_LIMIT = 10_000;
 
 /**
