@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer';
 import { z } from 'zod';
 import { sha256 } from '../canonical.ts';
 import type { LogletId } from '../ids.ts';
@@ -52,6 +51,18 @@ export function* formatEntry(entry: ShownEntry, format: (described: object) => s
   }
   for (const slice of sliceUp(payload)) yield slice.toString('base64');
   yield `"${parts.at(-1)}`;
+}
+
+/** Never holds the whole text. */
+function isUtf8(bytes: Uint8Array): boolean {
+  const decoder = new TextDecoder('utf-8', { fatal: true });
+  try {
+    for (const slice of sliceUp(bytes)) decoder.decode(slice, { stream: true });
+    decoder.decode();
+    return true;
+  } catch {
+    return false;
+  }
 }
 
 function* sliceUp(payload: Uint8Array): Iterable<Buffer> {
@@ -116,10 +127,11 @@ export function decodeExportedLine(line: Uint8Array): ExportedLine {
 }
 
 /**
- * Returns a string with one character for each byte of a line. A single character outside Latin-1 would otherwise
+ * Returns a string with one character for each byte of a long line. A single character outside Latin-1 would otherwise
  * double the memory of the whole line. Returns `undefined` unless every escape also stands for one byte.
  */
 function decodeBytewise(line: Uint8Array): string | undefined {
+  if (line.length <= SLICE_BYTES) return undefined;
   const bytes = toBuffer(line);
   if (!bytes.subarray(0, 1).includes('{') || !bytes.includes('}', -1) || !isUtf8(bytes)) return undefined;
   const json = bytes.toString('latin1');

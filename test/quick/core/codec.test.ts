@@ -123,7 +123,8 @@ describe('an exported entry', () => {
 
   test.each(['é€😀\\u0001', '\\u00e9é', '\\u20ac€', '\\\\u00e9à'])(
     'has the same bytes however %s is escaped',
-    (text) => {
+    (part) => {
+      const text = part.repeat(10_000);
       const payload = Buffer.from(JSON.parse(`"${text}"`));
       expect(decodeExportedLine(Buffer.from(`{"text":"${text}"}`))).toEqual({ kind: 'entry', payload });
     },
