@@ -103,8 +103,7 @@ const HOW_TO_EDIT =
 export function decodeExportedLine(line: Uint8Array): ExportedLine {
   if (line[0] === 0 || line[1] === 0) return invalid('appears to be UTF-16.', SAVE_AS_UTF8);
   // `trim` also removes a byte-order mark, which begins a later line if two files were joined.
-  const bytewise = decodeBytewise(line);
-  const json = bytewise ?? decodeText(line)?.trim();
+  const json = decodeText(line)?.trim();
   if (json === undefined) return invalid('is not valid UTF-8.', SAVE_AS_UTF8);
   if (json === '') return { kind: 'blank' };
   const decoded = decodeJson(exportedSchema, json);
@@ -115,8 +114,7 @@ export function decodeExportedLine(line: Uint8Array): ExportedLine {
   const { text, base64, sha256: digest } = decoded.value;
   if (typeof text === 'string' && /\p{Surrogate}/u.test(text))
     return invalid('has a `text` that is not valid Unicode.');
-  const fromText =
-    typeof text === 'string' ? Buffer.from(text, bytewise === undefined ? 'utf8' : 'latin1') : undefined;
+  const fromText = typeof text === 'string' ? Buffer.from(text) : undefined;
   const payload = typeof base64 === 'string' ? Buffer.from(base64, 'base64') : fromText;
   if (payload === undefined) return invalid('has neither `text` nor `base64`.');
   if (fromText?.equals(payload) === false)
@@ -124,18 +122,6 @@ export function decodeExportedLine(line: Uint8Array): ExportedLine {
   if (typeof digest === 'string' && digest !== sha256(payload))
     return invalid('was changed: its `sha256` does not match the entry.', HOW_TO_EDIT);
   return { kind: 'entry', payload };
-}
-
-/**
- * Returns a string with one character for each byte of a long line. A single character outside Latin-1 would otherwise
- * double the memory of the whole line. Returns `undefined` unless every escape also stands for one byte.
- */
-function decodeBytewise(line: Uint8Array): string | undefined {
-  if (line.length <= SLICE_BYTES) return undefined;
-  const bytes = toBuffer(line);
-  if (!bytes.subarray(0, 1).includes('{') || !bytes.includes('}', -1) || !isUtf8(bytes)) return undefined;
-  const json = bytes.toString('latin1');
-  return /\\u(?!00[0-7])/.test(json) ? undefined : json;
 }
 
 function invalid(problem: string, hint?: string): ExportedLine {
