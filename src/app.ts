@@ -72,11 +72,13 @@ export async function createApp(
     return connection;
   };
   const interrupt = io.signal;
-  const connectWith = async (loaded: Config, create = false) =>
-    connected(await connect(loaded, { ...context, version, create, interrupt }));
-  const connectRestateWith = async (loaded: AnyConfig, create = false) => {
+  const connectWith = async (loaded: Config, create = false, isRestore = false) =>
+    connected(await connect(loaded, { ...context, version, create, isRestore, interrupt }));
+  const connectRestateWith = async (loaded: AnyConfig, create = false, isRestore = false) => {
     const { connectRestate } = await import('./engines/restate/connect.ts');
-    return connected(await connectRestate(restateOnly(loaded), { ...context, version, create, interrupt }));
+    return connected(
+      await connectRestate(restateOnly(loaded), { ...context, version, create, isRestore, interrupt }),
+    );
   };
   const throwAwayDirectory = async () => {
     const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-restore-'));
@@ -94,8 +96,8 @@ export async function createApp(
     connectAny: async (request) => {
       const loaded = await loadAny();
       return loaded.driver === 'native'
-        ? await connectWith(loaded, request?.create)
-        : await connectRestateWith(loaded, request?.create);
+        ? await connectWith(loaded, request?.create, request?.isRestore)
+        : await connectRestateWith(loaded, request?.create, request?.isRestore);
     },
     reconnect: async (loaded) => {
       const options = { ...context, version, create: false, interrupt };

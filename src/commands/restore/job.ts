@@ -77,7 +77,10 @@ export async function chooseJob(
   if (to === undefined && name === undefined)
     throw usageError('Specify a log, or pass --to POINT to restore a whole cluster.');
 
-  const connection = await app.connectAny({ create: name === undefined && !options.flag('asCopy') });
+  const connection = await app.connectAny({
+    create: name === undefined && !options.flag('asCopy'),
+    isRestore: true,
+  });
   if (connection.engine === 'native') return await chooseNativeJob(connection, name, options);
   if (to === undefined || name !== undefined)
     throw usageError(

@@ -72,7 +72,7 @@ export interface Drivers {
   /** Like `connect`, for the commands of an application, whose host needs no access to the repository. */
   connectClient(request?: { readonly create: boolean }): Promise<Connection>;
   /** For commands that work on every engine. */
-  connectAny(request?: { readonly create: boolean }): Promise<AnyConnection>;
+  connectAny(request?: { readonly create: boolean; readonly isRestore?: boolean }): Promise<AnyConnection>;
   /** Connects with a configuration that was read again. The caller must disconnect. */
   reconnect(config: AnyConfig): Promise<{ readonly connection: AnyConnection; disconnect(): Promise<void> }>;
   /** Connects to the Restate cluster that this file describes, regardless of the command line. */

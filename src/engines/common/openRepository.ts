@@ -16,6 +16,8 @@ export interface ConnectOptions extends Runtime {
   readonly create: boolean;
   /** True for the library and the commands of an application, which work without access to the repository. */
   readonly isClient?: boolean;
+  /** A restore may create things, but must also work with a store that can only be read. */
+  readonly isRestore?: boolean;
   /** Aborted when the process is asked to end. */
   readonly interrupt?: AbortSignal;
 }
@@ -32,11 +34,11 @@ export async function openConfiguredRepository(
     source,
   }: Pick<Config, 'repository' | 'stateDir' | 'source'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
-  context: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock' | 'create' | 'isClient'>,
+  context: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock' | 'create' | 'isClient' | 'isRestore'>,
 ): Promise<Repository | undefined> {
   if (repository === undefined) return undefined;
   const { reporter, interrupt, clock } = context;
-  const isForBackup = context.create && context.isClient !== true;
+  const isForBackup = context.create && context.isClient !== true && context.isRestore !== true;
   const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt, isForBackup };
   const { url, keys } = repository;
   if (keys === undefined || source === undefined)

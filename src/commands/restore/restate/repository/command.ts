@@ -86,7 +86,8 @@ export async function restoreFromRepository(
             selection,
             subscriptions === 'unreadable' ? [] : subscriptions,
             await openLater(),
-            { loadsBase: true },
+            // The cache may still have the files whose chunks are damaged.
+            { loadsBase: connection.snapshotCache === undefined },
           )
         : NO_PRODUCERS;
     const settings = await readSavedSettings(connection, selection.source.fingerprint);
