@@ -23,12 +23,15 @@ afterEach(async () => {
 async function damageSnapshots(url: string): Promise<void> {
   const repository = await openFileRepository(url);
   const keys = await listed(repository, 'restate-bases/', (key) => key);
-  const { value } = decodeBase(await repository.get(keys.findLast((key) => key.includes('/bases/'))));
+  // The keys are ordered by their random fingerprints first, and only their names begin with the time.
+  const bases = keys.filter((key) => key.includes('/bases/')).map((key) => key.split('/bases/'));
+  const [cluster, name] = bases.sort(([, a], [, b]) => a.localeCompare(b)).at(-1);
+  const { value } = decodeBase(await repository.get(`${cluster}/bases/${name}`));
   const digests = listFiles(value).flatMap(({ chunks }) => chunks);
   expect(digests).not.toEqual([]);
   for (const digest of digests)
     await repository.put(
-      keys.find((key) => key.includes(digest)),
+      keys.find((key) => key.startsWith(`${cluster}/`) && key.includes(digest)),
       Buffer.of(0),
     );
 }
@@ -139,7 +142,8 @@ describeWith('s3', 'without any copy of a volume', () => {
     const afterStoring = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"store records"' } };
     // The damaged snapshots cannot be searched for producers, which exist from Restate 1.8 on.
     const restore = (to: string) => ['restore', '--to', to, '--producers-stopped', '--apply', '--yes'];
-    expect((await cli.run(restore('late'), afterStoring)).signal).toBe('SIGKILL');
+    const first = await cli.run(restore('late'), afterStoring);
+    expect(first.signal, first.stderr).toBe('SIGKILL');
     for (const command of [restore('early'), ['apply', cli.file('early.json'), '--yes']])
       expect((await cli.must(4, ...command)).stderr).toContain('a part of another restore');
     // By then, the configuration names the new cluster, but the plan names the old one.
