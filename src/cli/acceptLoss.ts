@@ -18,7 +18,6 @@ const SYNTAX = {
   'rebuild-metastore': { all: 'every log', isList: true },
   seal: { all: 'every log', isList: true },
   verify: { all: 'every log', isList: true },
-  // The plan asks about each log separately, so `all` covers every log even if one has that name.
   'restore --to': { all: 'every log', isList: true },
   'restore LOG': { all: 'a name', isList: true },
   // The plan asks for one consent for the whole cluster, and calls it `all`.

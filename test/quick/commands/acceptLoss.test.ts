@@ -135,7 +135,7 @@ describe('--accept-loss all', () => {
     ['seal --all', loseMajority, ['1', '2'], ['all']],
     ['rebuild-metastore --from-loglets', loseMajority, ['1', '2'], ['all']],
     ['verify --apply', damageAllCopies, ['1', '2'], ['all']],
-    ['restore --to latest', loseClusterToo, ['1', '2'], ['1', 'all']],
+    ['restore --to latest', loseClusterToo, ['1', '2'], ['all']],
     ['restore 1 --to latest --as past', damageBackups, ['1'], ['1']],
     ['restore 1', damageAllCopies, [], []],
     ['retire s1', leaveOneCopy, [], ['all']],

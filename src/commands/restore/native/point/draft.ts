@@ -2,7 +2,13 @@ import type { Span } from '../../../../core/archive.ts';
 import { digestOf } from '../../../../core/canonical.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { omitUndefined } from '../../../../core/compare.ts';
-import { type AcceptedLoss, type Consents, missingFlags, planConsents } from '../../../../core/consent.ts';
+import {
+  type AcceptedLoss,
+  type Consents,
+  expandAll,
+  missingFlags,
+  planConsents,
+} from '../../../../core/consent.ts';
 import { type ClusterId, type LogId, type ServerId, clusterId as toClusterId } from '../../../../core/ids.ts';
 import { formatTime } from '../../../../core/moment.ts';
 import { lastSegment } from '../../../../core/native/chain.ts';
@@ -158,7 +164,8 @@ function findLosses(observed: PointInput, hasWork: boolean): Losses {
 
   const atRisk = new Set([...(incomplete ?? []), ...damaged.keys(), ...doubted]);
   const risks = [...atRisk].map((logId) => ({ kind: 'accept-loss', subject: logId }) as const);
-  const { needs, given } = planConsents(risks, ({ subject }) => acceptLoss?.has(subject) === true);
+  const accepted = acceptLoss?.names ? expandAll(acceptLoss.names, [...atRisk]) : acceptLoss;
+  const { needs, given } = planConsents(risks, ({ subject }) => accepted?.has(subject) === true);
   const descriptions = listOf(
     incomplete && describeIncomplete({ at: point.at, incomplete }),
     ...[...damaged].map(([logId, spans]) => describeDamage(logId, spans)),
