@@ -1,7 +1,7 @@
 import { positionsIn, within, without } from '../../../core/archive.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
-import { attempt, isPortError, usageError } from '../../../core/errors.ts';
+import { attempt, isPortError, refusal, usageError } from '../../../core/errors.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { type Chain, findSegment } from '../../../core/native/chain.ts';
 import { compareMoments } from '../../../core/native/generation.ts';
@@ -183,18 +183,22 @@ export async function openLaterEntries(
   const ranges = await listEntriesAfter(source, logId, cut ?? EMPTY_CUT);
   if (cut !== undefined) await warnOfReassigned(cluster, source, cut);
   const [first] = ranges;
+  const vanishedEnd = await findVanishedEnd(source, origin, logId);
   if (first === undefined) {
-    // They may have been pruned since the restore.
     await recordLaterExport(cluster, logId);
+    const vanished = { from: cut?.end ?? 0n, to: vanishedEnd ?? 0n };
+    if (vanished.to > vanished.from)
+      throw refusal('E_POSITIONS_LOST', {
+        message: `The lost cluster's entries ${intervals([vanished])} of log ${logId} have been pruned or deleted since the restore.`,
+        hint: "If the store keeps old versions, restore the lost cluster's objects and export again.",
+      });
     throw usageError(
       `The repository has no entries of log ${logId} after the restored moment. To export a loglet, pass --loglet. ${describeRestoreAs(logId)}`,
     );
   }
   const whole = {
     from: ranges.map(({ from }) => from).reduce(smallest, cut?.end ?? first.from),
-    to: ranges
-      .map(({ to }) => to)
-      .reduce(largest, (await findVanishedEnd(source, origin, logId)) ?? first.to),
+    to: ranges.map(({ to }) => to).reduce(largest, vanishedEnd ?? first.to),
   };
   written.missing.push(...without(whole, ranges));
   async function* readLines(): AsyncGenerator<string> {

@@ -61,6 +61,33 @@ test('reports the last entries as missing if their object has gone since the res
   expect(written).toEqual({ entries: 1, missing: [{ from: 2n, to: 3n }] });
 });
 
+test('says that the later entries were deleted if none of their objects is left', async () => {
+  const site = await RestoredSite.start();
+  await site.log().append(payloads('a'));
+  const { point } = await createNativePoint(site.open());
+  await site.log().append(payloads('X', 'Y'));
+  await backupData(site.open(), [LOG]);
+  const newest = (await site.listObjects()).at(-1);
+  site.lose();
+  await site.restore(point.id);
+  await site.world.repository.delete(newest);
+
+  await expect(exportLater(site)).rejects.toMatchObject({
+    code: 'E_POSITIONS_LOST',
+    message: expect.stringContaining('1 to 3'),
+  });
+});
+
+test('does not report a deletion if the lost cluster had no later entries', async () => {
+  const site = await RestoredSite.start();
+  await site.log().append(payloads('a'));
+  const { point } = await createNativePoint(site.open());
+  site.lose();
+  await site.restore(point.id);
+
+  await expect(exportLater(site)).rejects.toMatchObject({ code: 'E_USAGE' });
+});
+
 describe('entries that a rollback has displaced', () => {
   /** The log has `aBC` in the repository, and continues with `x` after a rollback. */
   async function rollBack() {
