@@ -152,7 +152,7 @@ export const METADATA_CASES: readonly RestateCase[] = [
     },
   },
   {
-    accident: 'a recovery has paused a Kafka subscription, and nobody has resumed it',
+    accident: 'a recovery has paused a Kafka subscription, and the operator has not resumed it',
     codes: ['SUBSCRIPTIONS_PAUSED'],
     cause: async ({ sandbox: { cluster, state } }) => {
       const admin = `http://127.0.0.1:${state.restate.nodes[0].adminPort}`;
