@@ -113,7 +113,7 @@ export async function createApp(
     openKubernetes: async (request) => {
       const { discover } = await import('./engines/restate/nodes/discoverPods.ts');
       const { GrpcRestateCluster } = await import('./engines/restate/restateCluster.ts');
-      const discovery = opened(await discover(request, context));
+      const discovery = opened(await discover(request, { ...context, interrupt }));
       const { addresses, resolve } = discovery;
       const requestTimeoutMs = readRequestTimeout(values);
       return { discovery, cluster: opened(new GrpcRestateCluster({ addresses, resolve, requestTimeoutMs })) };
@@ -156,7 +156,7 @@ export async function createApp(
     openMetaStoreAdmin: async (loaded) => {
       const { openMetaStoreAdmin } = await import('./engines/metastore/openAdmin.ts');
       // Planning and applying share the admin, so that hosts and survivors are not examined twice.
-      const admin = admins.get(loaded) ?? opened(await openMetaStoreAdmin(loaded, context));
+      const admin = admins.get(loaded) ?? opened(await openMetaStoreAdmin(loaded, { ...context, interrupt }));
       admins.set(loaded, admin);
       return admin;
     },
@@ -164,7 +164,7 @@ export async function createApp(
       const { metaStore } = loaded;
       if (metaStore.kind !== 'etcd') return undefined;
       const { openRegisterStoreAdmin } = await import('./engines/metastore/openAdmin.ts');
-      return opened(await openRegisterStoreAdmin(loaded, metaStore, context));
+      return opened(await openRegisterStoreAdmin(loaded, metaStore, { ...context, interrupt }));
     },
     openLogServer: async (url) => {
       const server = await openLogServerAt(url, app.givenCredentials);

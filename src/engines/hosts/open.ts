@@ -7,6 +7,11 @@ import { hooksDriver } from './hooks.ts';
 import { localRunner, SshSharing, sshRunner } from './runner.ts';
 import { systemdDriver } from './systemd.ts';
 
+export interface HostContext extends Runtime {
+  /** Aborted when the process is asked to end. */
+  readonly interrupt?: AbortSignal;
+}
+
 /** What the configured `processControl` provides. Opening it contacts nothing. */
 export interface Platform {
   /** Absent if the commands are only printed. */
@@ -19,7 +24,7 @@ export interface Platform {
 /** Opens the driver for Restate's nodes. */
 export async function openPlatform(
   { processControl: control, nodes }: { processControl: ProcessControl; nodes: readonly HostedServer[] },
-  context: Runtime,
+  context: HostContext,
 ): Promise<Platform> {
   if (control.kind === 'hooks') return { driver: hooksDriver(control) };
   if (control.kind === 'kubernetes') return await openKubernetes(control, nodes, context);
@@ -30,7 +35,7 @@ export async function openPlatform(
 }
 
 /** Opens the driver for the members of a MetaStore. */
-export async function openMemberDriver(control: ProcessControl, context: Runtime): Promise<MemberDriver> {
+export async function openMemberDriver(control: ProcessControl, context: HostContext): Promise<MemberDriver> {
   if (control.kind === 'hooks') return hooksDriver(control);
   if (control.kind !== 'kubernetes') {
     const { ssh, sudo = false } = control;
@@ -42,14 +47,14 @@ export async function openMemberDriver(control: ProcessControl, context: Runtime
     import('./kubernetes/api.ts'),
     import('./kubernetes/memberDriver.ts'),
   ]);
-  const api = await KubernetesApi.open(control, { isLazy: true });
+  const api = await KubernetesApi.open(control, { isLazy: true, interrupt: context.interrupt });
   return new KubernetesMemberDriver({ ...context, api, target: control }, control.helperImage);
 }
 
 async function openKubernetes(
   control: KubernetesControl,
   nodes: readonly HostedServer[],
-  { clock, reporter }: Runtime,
+  { clock, reporter, interrupt }: HostContext,
 ): Promise<Platform> {
   if (!control.automatic && !control.portForward) return {};
   // The Kubernetes client is large, so it is loaded only here.
@@ -59,7 +64,7 @@ async function openKubernetes(
     import('./kubernetes/portForward.ts'),
   ]);
   // Without port-forwards, only recoveries call the API. A follower's pod then has no credentials for it.
-  const api = await KubernetesApi.open(control, { isLazy: !control.portForward });
+  const api = await KubernetesApi.open(control, { isLazy: !control.portForward, interrupt });
   const forwards = new PortForwards(api, nodes, clock);
   return {
     ...(control.automatic && { driver: new KubernetesDriver({ api, target: control, clock, reporter }) }),

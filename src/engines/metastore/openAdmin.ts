@@ -10,9 +10,8 @@ import { EtcdRegisterStore } from '../../log/metastore/etcd/etcdRegisterStore.ts
 import { EtcdGateway, type GatewayOptions } from '../../log/metastore/etcd/gateway.ts';
 import { streamSnapshot } from '../../log/metastore/etcd/snapshot.ts';
 import { currentValue } from '../../system/files.ts';
-import type { Runtime } from '../../system/ports.ts';
 import { etcdOptions, zooKeeperOptions } from '../common/credentials.ts';
-import { openMemberDriver } from '../hosts/open.ts';
+import { type HostContext, openMemberDriver } from '../hosts/open.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin, SurvivorContents, SurvivorSet } from './admin.ts';
 import { ETCD_ON_HOST } from './etcd/onHost.ts';
 import { chainsIn, type Engine, registersIn } from './etcd/options.ts';
@@ -22,7 +21,7 @@ import { PrintedHosts } from './hosts/printedHosts.ts';
 import type { MemberProduct } from './hosts/product.ts';
 
 /** The members of the configured MetaStore, as processes with data directories. */
-export async function openMetaStoreAdmin(config: Config, context: Runtime): Promise<MetaStoreAdmin> {
+export async function openMetaStoreAdmin(config: Config, context: HostContext): Promise<MetaStoreAdmin> {
   const { metaStore, cluster, timeouts } = config;
   if (metaStore.kind === 'zookeeper') {
     const { ZooKeeperAdmin } = await import('./zookeeper/zooKeeperAdmin.ts');
@@ -69,7 +68,7 @@ export async function openMetaStoreAdmin(config: Config, context: Runtime): Prom
 export async function openRegisterStoreAdmin(
   config: RestateConfig,
   etcd: Omit<EtcdConfig, 'prefix'>,
-  context: Runtime,
+  context: HostContext,
 ): Promise<RegisterStoreAdmin> {
   const { requestMs } = config.timeouts;
   const reach = etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs: requestMs });
@@ -91,7 +90,7 @@ async function optionsOf(
   { stateDir }: Pick<Config, 'stateDir'>,
   etcd: Omit<EtcdConfig, 'prefix'>,
   reach: GatewayOptions,
-  context: Runtime,
+  context: HostContext,
 ) {
   const { maxRequestBytes, localRunDir } = etcd;
   const user = currentValue(reach.user);
@@ -124,7 +123,7 @@ async function openMemberHosts<Member extends { readonly name: string }>(
   configured: ProcessControl | undefined,
   product: MemberProduct<Member>,
   members: readonly Member[],
-  context: Omit<MemberHostsOptions, 'answers'>,
+  context: HostContext,
 ): Promise<(answers: MemberHostsOptions['answers']) => MemberHosts> {
   // The packages name the unit and the user alike.
   const control = configured ?? { kind: 'systemd', unit: product.account };

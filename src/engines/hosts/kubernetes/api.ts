@@ -31,6 +31,16 @@ export interface Channel {
 
 type Sdk = typeof import('@kubernetes/client-node');
 
+interface OpenOptions {
+  /**
+   * Without a usable kubeconfig, each call then fails with `denied`, so that commands that never call the API
+   * work without credentials for it.
+   */
+  readonly isLazy?: boolean;
+  /** Ends a long listing. */
+  readonly interrupt?: AbortSignal | undefined;
+}
+
 const REQUEST_TIMEOUT_MS = 30_000;
 const FAILURES: Readonly<Record<number, PortFailure>> = {
   401: 'denied',
@@ -44,20 +54,19 @@ export class KubernetesApi {
   readonly namespace: string;
   readonly #sdk: Sdk;
   readonly #target: KubernetesTarget;
+  readonly #interrupt: AbortSignal | undefined;
   #loaded: KubeConfig | undefined;
 
-  /**
-   * Throws `E_CONFIG` if there is no usable kubeconfig. With `isLazy`, each call fails with `denied` instead,
-   * so that commands that never call the API work without credentials for it.
-   */
-  static async open(target: KubernetesTarget, { isLazy = false } = {}): Promise<KubernetesApi> {
-    return new KubernetesApi(await import('@kubernetes/client-node'), target, isLazy);
+  /** Throws `E_CONFIG` if there is no usable kubeconfig, unless it is opened lazily. */
+  static async open(target: KubernetesTarget, options: OpenOptions = {}): Promise<KubernetesApi> {
+    return new KubernetesApi(await import('@kubernetes/client-node'), target, options);
   }
 
-  private constructor(sdk: Sdk, target: KubernetesTarget, isLazy: boolean) {
+  private constructor(sdk: Sdk, target: KubernetesTarget, { isLazy, interrupt }: OpenOptions) {
     this.#sdk = sdk;
     this.namespace = target.namespace;
     this.#target = target;
+    this.#interrupt = interrupt;
     if (!isLazy) this.#loaded = loadConfig(sdk, target);
   }
 
@@ -83,13 +92,15 @@ export class KubernetesApi {
 
   async pods(labelSelector?: string): Promise<V1Pod[]> {
     const request = { namespace: this.namespace, ...(labelSelector !== undefined && { labelSelector }) };
-    return await listAll('list pods', (page) => this.#core.listNamespacedPod({ ...request, ...page }));
+    return await listAll('list pods', this.#interrupt, (page) =>
+      this.#core.listNamespacedPod({ ...request, ...page }),
+    );
   }
 
   async statefulSets(): Promise<V1StatefulSet[]> {
     const apps = () => this.#config.makeApiClient(this.#sdk.AppsV1Api);
     const request = { namespace: this.namespace };
-    return await listAll('list statefulsets', (page) =>
+    return await listAll('list statefulsets', this.#interrupt, (page) =>
       apps().listNamespacedStatefulSet({ ...request, ...page }),
     );
   }
@@ -278,6 +289,7 @@ function exitCode(status: V1Status | undefined): number | null {
 
 async function listAll<Item extends { metadata?: { name?: string } }>(
   subject: string,
+  interrupt: AbortSignal | undefined,
   list: (page: { _continue?: string }) => Promise<{ items: Item[]; metadata?: { _continue?: string } }>,
 ): Promise<Item[]> {
   const pages = followTokens(async (token) => {
@@ -285,6 +297,6 @@ async function listAll<Item extends { metadata?: { name?: string } }>(
     return { items, last: items.at(-1)?.metadata?.name, next: metadata?._continue };
   });
   const all: Item[] = [];
-  for await (const { items } of checkPages(subject, pages)) all.push(...items);
+  for await (const { items } of checkPages(subject, pages, interrupt)) all.push(...items);
   return all;
 }

@@ -4,10 +4,11 @@ import type { KubernetesTarget } from '../../../config/config.ts';
 import { hostName, normalAddress } from '../../../config/restateAddresses.ts';
 import { shellText } from '../../../core/commandLine.ts';
 import { DrError, isPortError } from '../../../core/errors.ts';
-import type { Reporter, Runtime } from '../../../system/ports.ts';
+import type { Reporter } from '../../../system/ports.ts';
 import { KubernetesApi } from '../../hosts/kubernetes/api.ts';
 import * as pods from '../../hosts/kubernetes/pods.ts';
 import { PortForwards } from '../../hosts/kubernetes/portForward.ts';
+import type { HostContext } from '../../hosts/open.ts';
 import { requireSuccess } from '../../hosts/program.ts';
 import type { AddressResolver } from '../client/dialer.ts';
 import type { NodeLocation } from '../cluster.ts';
@@ -36,8 +37,11 @@ interface Member {
   readonly node: NodeLocation & { readonly pod: string };
 }
 
-export async function discover(request: DiscoveryRequest, { clock, reporter }: Runtime): Promise<Discovery> {
-  const api = await KubernetesApi.open(request);
+export async function discover(
+  request: DiscoveryRequest,
+  { clock, reporter, interrupt }: HostContext,
+): Promise<Discovery> {
+  const api = await KubernetesApi.open(request, { interrupt });
   const members = await listMembers(api, request);
   const nodes = members.map(({ node }) => node);
   const forwards = new PortForwards(api, nodes, clock);
