@@ -180,7 +180,14 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
   const upload =
     'Run `vlog-dr backup` to upload these entries again, if the LogServers still have them. ' +
     'If a problem remains, put its object back from an earlier version or a replica of the bucket.';
-  return listOf(...verdicts, ...truncateLines(problems), needed ? next : isDamaged && upload).join('\n');
+  const isIncomplete = result.logs.some((log) =>
+    log.problems.some(({ kind }) => kind === 'hole' || kind === 'openingMissing'),
+  );
+  const putBack =
+    'Put the missing records back from an earlier version or a replica of the bucket. ' +
+    'Run `vlog-dr doctor` to check whether a lifecycle rule deletes them.';
+  const advice = needed ? [next] : listOf(isDamaged && upload, isIncomplete && putBack);
+  return [...verdicts, ...truncateLines(problems), ...advice].join('\n');
 }
 
 /**

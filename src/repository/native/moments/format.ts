@@ -116,9 +116,14 @@ export interface PeriodSummary {
   readonly rank: Rank;
 }
 
+/** The first part of a batch's name. */
+export function batchNumber(sequence: number): string {
+  return padded(sequence, SEQUENCE_DIGITS);
+}
+
 function summaryName({ batches, firstAt, lastAt, rank }: PeriodSummary): string {
   const times = [firstAt, lastAt].map((at) => padded(at, TIME_DIGITS));
-  return [padded(batches, SEQUENCE_DIGITS), ...times, ...rank].join('-');
+  return [batchNumber(batches), ...times, ...rank].join('-');
 }
 
 /** `summary` describes the period up to and including this batch. */

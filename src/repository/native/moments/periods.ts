@@ -7,6 +7,7 @@ import { listBatchKeys } from './batchKeys.ts';
 import {
   type Batch,
   batchesPrefix,
+  batchNumber,
   decodeBatch,
   type LogletSpan,
   markerKey,
@@ -140,7 +141,10 @@ export async function readPeriod({ repository }: ArchiveLocation, period: Period
   for (const { key, read } of found) {
     const sequence = parseSummary(key)?.batches ?? 0;
     if (period.isOpen && sequence !== previous + 1)
-      damage.push({ key, problem: 'The batch before it is missing.' });
+      damage.push({
+        key,
+        problem: `An earlier batch is missing: its name begins with ${batchNumber(previous + 1)}.`,
+      });
     previous = sequence;
     if (read.ok) batches.push(read.value);
     else damage.push({ key, problem: read.problem });
