@@ -183,13 +183,12 @@ export async function openLaterEntries(
   const ranges = await listEntriesAfter(source, logId, cut ?? EMPTY_CUT);
   if (cut !== undefined) await warnOfReassigned(cluster, source, cut);
   const [first] = ranges;
-  const vanishedEnd = await findVanishedEnd(source, origin, logId);
   if (first === undefined) {
+    const hadEntries = (await readRestoreState(cluster))?.unexported?.includes(logId);
     await recordLaterExport(cluster, logId);
-    const vanished = { from: cut?.end ?? 0n, to: vanishedEnd ?? 0n };
-    if (vanished.to > vanished.from)
+    if (hadEntries)
       throw refusal('E_POSITIONS_LOST', {
-        message: `The lost cluster's entries ${intervals([vanished])} of log ${logId} have been pruned or deleted since the restore.`,
+        message: `The lost cluster's later entries of log ${logId} have been pruned or deleted since the restore.`,
         hint: "If the store keeps old versions, restore the lost cluster's objects and export again.",
       });
     throw usageError(
@@ -198,7 +197,9 @@ export async function openLaterEntries(
   }
   const whole = {
     from: ranges.map(({ from }) => from).reduce(smallest, cut?.end ?? first.from),
-    to: ranges.map(({ to }) => to).reduce(largest, vanishedEnd ?? first.to),
+    to: ranges
+      .map(({ to }) => to)
+      .reduce(largest, (await findVanishedEnd(source, origin, logId)) ?? first.to),
   };
   written.missing.push(...without(whole, ranges));
   async function* readLines(): AsyncGenerator<string> {

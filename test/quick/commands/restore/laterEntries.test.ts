@@ -74,7 +74,7 @@ test('says that the later entries were deleted if none of their objects is left'
 
   await expect(exportLater(site)).rejects.toMatchObject({
     code: 'E_POSITIONS_LOST',
-    message: expect.stringContaining('1 to 3'),
+    message: expect.stringContaining('pruned or deleted'),
   });
 });
 
