@@ -105,7 +105,10 @@ export class FarSite {
     const stop = new AbortController();
     const args = ['backup', '--follow', '--config', this.#config];
     const following = this.#machine.run(distance, args, { mayFail: true, signal: stop.signal });
-    const hasMoment = () => this.#s3.store.page('', '', Infinity).some((key) => readMomentTime(key) > 0);
+    // A single backup leaves a moment too, which does not show that the follower has started.
+    const startedAt = Date.now();
+    const hasMoment = () =>
+      this.#s3.store.page('', '', Infinity).some((key) => readMomentTime(key) > startedAt);
     try {
       await pollUntil(systemClock, { forMs: 120_000, everyMs: 500 }, async () => hasMoment(), Boolean);
       const from = Date.now();
