@@ -1,7 +1,7 @@
 import { randomInt, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 // The claim of a port need not be durable, because it means nothing after a reboot.
-import { mkdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { lstat, mkdir, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -165,7 +165,8 @@ export async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
-const PORT_CLAIMS = `vlog-dr-ports-${process.getuid?.() ?? 0}`;
+const UID = process.getuid?.() ?? 0;
+const PORT_CLAIMS = `vlog-dr-ports-${UID}`;
 
 /** Makes a process that has this temporary directory share the port reservations of this process. */
 export async function sharePortClaims(dir: string): Promise<void> {
@@ -179,10 +180,12 @@ export async function sharePortClaims(dir: string): Promise<void> {
  */
 async function claim(port: number): Promise<boolean> {
   const claims = join(tmpdir(), PORT_CLAIMS);
+  await succeeds(mkdir(claims, { recursive: true, mode: 0o700 }));
+  // Another account may have taken the name, and could point it at our files. The port is then used unreserved.
+  if ((await lstat(claims)).uid !== UID) return true;
   const file = join(claims, String(port));
   const claimedAt = (await stat(file).catch(() => undefined))?.mtimeMs ?? 0;
   if (claimedAt > Date.now() - CLAIMED_MS) return false;
-  await mkdir(claims, { recursive: true, mode: 0o700 });
   await rm(file, { force: true });
   return await succeeds(writeFile(file, '', { flag: 'wx' }));
 }
