@@ -1,7 +1,7 @@
 import { positionsIn, within, without } from '../../../core/archive.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
-import { attempt, isPortError, refusal, usageError } from '../../../core/errors.ts';
+import { attempt, DrError, isPortError, usageError } from '../../../core/errors.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { type Chain, findSegment } from '../../../core/native/chain.ts';
 import { compareMoments } from '../../../core/native/generation.ts';
@@ -187,8 +187,9 @@ export async function openLaterEntries(
     const hadEntries = (await readRestoreState(cluster))?.unexported?.includes(logId);
     await recordLaterExport(cluster, logId);
     if (hadEntries)
-      throw refusal('E_POSITIONS_LOST', {
+      throw new DrError('E_POSITIONS_LOST', {
         message: `The lost cluster's later entries of log ${logId} have been pruned or deleted since the restore.`,
+        effect: 'Nothing was exported.',
         hint: "If the store keeps old versions, restore the lost cluster's objects and export again.",
       });
     throw usageError(
