@@ -1,3 +1,4 @@
+import { sumBy } from '../../../core/compare.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { AlarmKind } from './status.ts';
 
@@ -19,6 +20,7 @@ type AlarmListener<Kind extends string> = (
  */
 export class Alarms<Kind extends string = AlarmKind> {
   readonly #standing = new Map<string, Alarm<Kind>>();
+  readonly #cleared = new Map<Kind, number>();
   readonly #notify: AlarmListener<Kind>;
 
   constructor(emit: AlarmListener<Kind>) {
@@ -47,11 +49,8 @@ export class Alarms<Kind extends string = AlarmKind> {
       this.#standing.set(key, alarm);
       if (isNew) this.#notify({ event: 'alarm', ...alarm });
     }
-    for (const [key, alarm] of this.#standing) {
-      if (alarm.kind !== kind || current.has(key)) continue;
-      this.#standing.delete(key);
-      this.#notify({ event: 'cleared', ...alarm });
-    }
+    for (const [key, alarm] of this.#standing)
+      if (alarm.kind === kind && !current.has(key)) this.#remove(key, alarm);
   }
 
   /** Whether this alarm is active for the cluster as a whole. */
@@ -62,10 +61,13 @@ export class Alarms<Kind extends string = AlarmKind> {
   clear(logId: LogId | null, ...kinds: readonly Kind[]): void {
     for (const kind of kinds) {
       const alarm = this.#standing.get(keyOf(kind, logId));
-      if (alarm === undefined) continue;
-      this.#standing.delete(keyOf(kind, logId));
-      this.#notify({ event: 'cleared', ...alarm });
+      if (alarm !== undefined) this.#remove(keyOf(kind, logId), alarm);
     }
+  }
+
+  /** How often alarms of these kinds have cleared so far. */
+  countCleared(...kinds: readonly Kind[]): number {
+    return sumBy(kinds, (kind) => this.#cleared.get(kind) ?? 0);
   }
 
   clearAll(): void {
@@ -79,6 +81,12 @@ export class Alarms<Kind extends string = AlarmKind> {
 
   all(): Alarm<Kind>[] {
     return [...this.#standing.values()];
+  }
+
+  #remove(key: string, alarm: Alarm<Kind>): void {
+    this.#standing.delete(key);
+    this.#cleared.set(alarm.kind, this.countCleared(alarm.kind) + 1);
+    this.#notify({ event: 'cleared', ...alarm });
   }
 }
 

@@ -8,7 +8,7 @@ import type { KeyRange } from '../../../../repository/keyRange.ts';
 import type { Repository } from '../../../../repository/repository.ts';
 import { Semaphore } from '../../../../system/concurrency.ts';
 import { type Random, withMethods } from '../../../../system/ports.ts';
-import { backOffMs } from '../../../../system/retry.ts';
+import { backOffMs, rest } from '../../../../system/retry.ts';
 import { runTask, type TaskContext } from '../loop.ts';
 import { ContentReader } from './contentReader.ts';
 import type { Inspection, Inspector } from './inspection.ts';
@@ -42,6 +42,8 @@ const EVERY_MS = 30_000;
 const MS_PER_REQUEST = 1_000;
 /** The delay before a failed check is repeated, and before the result of a repair is checked. */
 const SOON_MS = 5_000;
+/** How soon a pause notices the end of an outage. */
+const WAKE_MS = 1_000;
 const FAILURES_TO_ALARM = 3;
 
 /**
@@ -85,8 +87,18 @@ export class RepositoryChecker {
   run(inspector: Inspector, signal: AbortSignal): Promise<void> {
     const { clock, alarms } = this.#deps;
     const soon = (): number => Math.min(SOON_MS, this.#everyMs);
+    const countOutages = (): number => alarms.countCleared('archiveFailing', 'repositoryFailing');
+    let checkedOutages = 0;
     return runTask(clock, signal, {
+      // A repository that has failed may return empty, or as an older copy, so the end of an outage ends the pause.
+      pause: async (ms) => {
+        for (let leftMs = ms; leftMs > 0 && countOutages() === checkedOutages; leftMs -= WAKE_MS) {
+          await rest(clock, Math.min(leftMs, WAKE_MS), signal);
+          if (signal.aborted) return;
+        }
+      },
       round: async () => {
+        checkedOutages = countOutages();
         const isSettled = await this.check(inspector, signal);
         alarms.clear(null, 'verifyFailing');
         return isSettled ? this.#everyMs : soon();

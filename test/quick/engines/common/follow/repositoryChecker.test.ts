@@ -44,7 +44,7 @@ function createChecker(repository: Repository, bytesPerHour = Infinity) {
     };
     await checker.run(inspector, stop.signal);
   };
-  return { checker, counted, events, clock, runFor };
+  return { checker, counted, events, alarms, clock, runFor };
 }
 
 async function followLongChain(difference: Partial<Chain> = {}) {
@@ -175,3 +175,18 @@ test('one refused object keeps an alarm active, although most checks read only o
   await runFor(60_000, async () => ({ keys }));
   expect(events).toEqual(['alarm verifyFailing', 'cleared verifyFailing']);
 });
+
+test.each(['archiveFailing', 'repositoryFailing'])(
+  'checks at once when %s clears, because the repository may have returned without its objects',
+  async (kind) => {
+    const { alarms, clock, runFor } = createChecker(new MemoryRepository());
+    const [began, checks] = [clock.now(), []];
+    alarms.raise(kind, null, 'The bucket does not exist.');
+    void clock.sleep(3_500).then(() => alarms.clear(null, kind));
+    await runFor(30_000, async () => {
+      checks.push(clock.now() - began);
+      return {};
+    });
+    expect(checks).toEqual([0, 4_000, 34_000]);
+  },
+);
