@@ -80,15 +80,33 @@ export async function findLineage(backups: SetBackups, given: bigint): Promise<L
 
 /** Without a configuration that names one of them, a replacement that has run for a week was no rehearsal. */
 export async function listRecentlyReplaced(backups: SetBackups, current: bigint): Promise<bigint[]> {
-  const ancestry = await listAncestry(backups.repository, current);
-  if (ancestry.length === 1) return [];
-  const sequence = await TaskPool.each(
-    [...ancestry.entries()].toReversed(),
-    PARALLEL_REQUESTS,
-    ([index, one]) => readMember(backups, [one, ...ancestry.slice(index + 1)]),
-  );
+  const sequence = await readAncestry(backups, current);
   const lastDataAt = findLastData(sequence);
   return listInDoubt(sequence, ({ origin }) => isNewCluster(origin?.restoredAt, lastDataAt));
+}
+
+/**
+ * Lists the earlier clusters that kept running beside a restored one, until about the end of its data. The restore may have been
+ * a rehearsal, which has written its fingerprint into production's only configuration.
+ */
+export async function listRunningBeside(backups: SetBackups, restored: bigint): Promise<bigint[]> {
+  const earlier = await readAncestry(backups, restored);
+  const last = earlier.pop();
+  if (last?.origin === undefined) return [];
+  const competingFrom = Math.max(last.origin.restoredAt, last.lastDataAt - GIVEN_UP_MS);
+  return earlier
+    .filter(({ name, promotedSuccessor }) => promotedSuccessor === undefined && !isRenamed(name, last.name))
+    .filter(({ lastDataAt }) => lastDataAt > competingFrom)
+    .map(({ fingerprint }) => fingerprint);
+}
+
+/** Reads a restored cluster and those before it, oldest first. Returns none for a cluster that was not restored. */
+async function readAncestry(backups: SetBackups, given: bigint): Promise<Member[]> {
+  const ancestry = await listAncestry(backups.repository, given);
+  if (ancestry.length === 1) return [];
+  return await TaskPool.each([...ancestry.entries()].toReversed(), PARALLEL_REQUESTS, ([index, one]) =>
+    readMember(backups, [one, ...ancestry.slice(index + 1)]),
+  );
 }
 
 /**

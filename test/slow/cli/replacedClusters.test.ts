@@ -7,7 +7,11 @@ import { DAY_MS } from '../../../src/core/quantities.ts';
 import { findProduction } from '../../../src/engines/restate/standby/observe.ts';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { writePromotion } from '../../../src/repository/restate/bases/promotions.ts';
-import { findLineage, listRecentlyReplaced } from '../../../src/repository/restate/lineage.ts';
+import {
+  findLineage,
+  listRecentlyReplaced,
+  listRunningBeside,
+} from '../../../src/repository/restate/lineage.ts';
 import { runMain } from '../../support/inProcess.ts';
 import { LATER, SampleArchive } from '../../support/restate/sampleArchive.ts';
 import { addBranch } from '../../support/restate/sampleBranches.ts';
@@ -42,12 +46,14 @@ async function promote(replaces: bigint, fingerprint: bigint, promotedAt: number
 const UNCONTESTED = { withLaterData: [], otherCandidates: [], inDoubt: [] };
 const succeed = (fingerprint: bigint) => findLineage(first.sets(), fingerprint);
 
-async function run(...args: string[]) {
+const run = (...args: string[]) => runAs('7', 'repository', args);
+
+async function runAs(fingerprint: string, repository: string, args: string[]) {
   const config = {
     driver: 'restate',
-    cluster: { name: 'lab', fingerprint: '7' },
+    cluster: { name: 'lab', fingerprint },
     addresses: [`unix:${dir}/node.sock`],
-    repository: { url: `file://${dir}/repository` },
+    repository: { url: `file://${dir}/${repository}` },
     stateDir: 'state',
   };
   await writeFile(join(dir, 'vlog-dr.yaml'), stringify(config));
@@ -91,6 +97,31 @@ test('a restored cluster competes with a source that has outlived it, unless it 
   expect(await succeed(8n)).toMatchObject({ current: 8n, ...UNCONTESTED });
   await first.addBase(200 + LATER);
   expect(await succeed(7n)).toMatchObject({ current: 7n, ...UNCONTESTED });
+});
+
+test("a restore with a rehearsal's fingerprint asks if production has kept running", async () => {
+  const repository = await openFileRepository(`file://${dir}/rehearsed`, { create: true });
+  const production = await SampleArchive.filled(repository);
+  await production.addSet(1);
+  await addBranch(repository, { fingerprint: 8n, replaces: 7n, restoredAt: 120 });
+  const ask = async (...args: string[]) => {
+    const { stdout } = await runAs('8', 'rehearsed', ['restore', '--to', 'latest', '--json', ...args]);
+    return JSON.parse(stdout).error?.context?.histories?.map(({ clusterId }) => clusterId);
+  };
+  expect(await ask('--from', 'repository')).toBeUndefined();
+  await production.addBase(200);
+  expect(await ask('--from', 'repository')).toEqual(['7', '8']);
+  expect(await ask('--from', '7')).toBeUndefined();
+});
+
+test('a source that ran beside a restored cluster is given up after a day, or by the next restore', async () => {
+  const restored = await restore(7n, 8n, 120);
+  await first.addBase(200);
+  await restore(8n, 9n, 300);
+  expect(await listRunningBeside(first.sets(), 8n)).toEqual([7n]);
+  expect(await listRunningBeside(first.sets(), 9n)).toEqual([]);
+  await restored.addBase(200 + LATER);
+  expect(await listRunningBeside(first.sets(), 8n)).toEqual([]);
 });
 
 test('two replacements compete if they ran at the same time', async () => {

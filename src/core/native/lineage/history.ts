@@ -126,7 +126,20 @@ function chooseByRecords(observed: HistoryObservation): ClusterId[] {
   // Repeating the command that made a copy refreshes it.
   if (destination.asCopy && originals.length > 0) return originals;
   // A rehearsal may have left its id in the configuration of production.
-  return [...originals.filter(isNamed), ...listOwn(observed)];
+  const continued = filterRestorable(observed, listRunningBeside(observed, configured));
+  return [...originals.filter(isNamed), ...continued, ...listOwn(observed)];
+}
+
+/**
+ * Lists the clusters that the configured one has replaced, but that were backed up after its restore. That restore may have been
+ * a rehearsal with production's only configuration, unless its cluster has outlived them by a week.
+ */
+function listRunningBeside({ lineage, clusters }: HistoryObservation, configured: ClusterId): ClusterId[] {
+  const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
+  const restoredAt = lineage.findRestore(configured)?.restoredAt ?? 0;
+  return lineage
+    .listAllReplaced(configured)
+    .filter((id) => findLastAt(id) > restoredAt && isNewCluster(findLastAt(id), findLastAt(configured)));
 }
 
 /** Finds the cluster that the configuration stands for. An unfinished restore has not changed that. */
@@ -249,7 +262,8 @@ export function listToMeasure(observed: HistoryObservation): ClusterId[] {
   const isConsidered = (id: ClusterId): boolean => {
     if (configured === undefined || id === configured) return true;
     if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
-    if (lineage.listConnected(configured).includes(id)) return false;
+    if (lineage.listConnected(configured).includes(id))
+      return listRunningBeside(observed, configured).includes(id);
     const mayCompete = clusters.get(id)?.name === destination.name || lineage.findRestore(id)?.undeclared;
     return Boolean(mayCompete) || lineage.listOriginals(configured).includes(id);
   };

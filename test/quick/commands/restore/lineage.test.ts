@@ -114,6 +114,61 @@ test.each([
   expect(await site.restore()).toBe('abc');
 });
 
+describe("after a rehearsal without --as-copy has written its id into production's only configuration", () => {
+  async function rehearse() {
+    const { site } = await production();
+    const rehearsal = await site.beside();
+    await rehearsal.restore();
+    await rehearsal.archive('t');
+    return { site, rehearsal };
+  }
+
+  test.each([
+    ['has outlived the rehearsal', ['c'], [], 'abc'],
+    ['was idle, and has outlived the rehearsal', [], [], 'ab'],
+    ['ran beside the rehearsal until the loss', ['c'], ['u'], 'abc'],
+  ])('a restore asks if production %s', async (_, entries, testEntries, expected) => {
+    const { site, rehearsal } = await rehearse();
+    await site.archive(...entries);
+    if (testEntries.length > 0) await rehearsal.archive(...testEntries);
+    site.lose();
+    rehearsal.lose();
+    const { histories } = await rehearsal.plan().catch((error) => error);
+    expect(histories.map((one) => one.clusterId)).toEqual([site.configured, rehearsal.configured]);
+    expect(await rehearsal.restore('latest', { from: site.configured })).toBe(expected);
+    await rehearsal.archive('d');
+    rehearsal.lose();
+    expect(await rehearsal.restore()).toBe(`${expected}d`);
+  });
+
+  test('the answer for the replacement is not asked for again', async () => {
+    const { site, rehearsal: moved } = await rehearse();
+    await site.archive('c');
+    moved.lose();
+    expect(await moved.restore('latest', { from: moved.configured })).toBe('abt');
+    await moved.archive('d');
+    moved.lose();
+    expect(await moved.restore()).toBe('abtd');
+  });
+
+  test('a restore does not ask once the replacement has outlived the old cluster by a week', async () => {
+    const { site, rehearsal: moved } = await rehearse();
+    await site.archive('c');
+    await site.world.clock.sleep(8 * DAY_MS);
+    await moved.archive('u');
+    moved.lose();
+    expect(await moved.restore()).toBe('abtu');
+  });
+
+  // These are also the commands and the records of two real losses in a row, whose restore must need no option.
+  test('the restored cluster is production if the old one is never backed up again', async () => {
+    const { site, rehearsal } = await rehearse();
+    site.lose();
+    rehearsal.lose();
+    expect(await rehearsal.restore()).toBe('abt');
+  });
+});
+
 test('an idle old cluster that is stopped after a move does not come back', async () => {
   const { site: old, time } = await production();
   const moved = await old.beside();

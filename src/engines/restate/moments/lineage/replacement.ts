@@ -1,7 +1,12 @@
 import { shellText } from '../../../../core/commandLine.ts';
 import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
 import { listOf } from '../../../../core/text.ts';
-import { describeCluster, findLineage, type Lineage } from '../../../../repository/restate/lineage.ts';
+import {
+  describeCluster,
+  findLineage,
+  type Lineage,
+  listRunningBeside,
+} from '../../../../repository/restate/lineage.ts';
 import type { SetBackups } from '../../../../repository/restate/registerSets.ts';
 import { unlessSigned } from '../../../../repository/signed/keyless.ts';
 import { TaskPool } from '../../../../system/concurrency.ts';
@@ -92,7 +97,8 @@ export async function chooseHistory(
     if (from === undefined) return { current: connection, otherCandidates: [] };
     throw usageError(`--from ${shellText([from])} needs \`cluster.fingerprint\` in the configuration.`);
   }
-  const { current, inDoubt, isPromoted, otherCandidates: others } = lineage;
+  const { current, isPromoted, otherCandidates: others } = lineage;
+  const inDoubt = [...new Set([...(await listRunningBeside(backups, current)), ...lineage.inDoubt])];
   const choices = [...inDoubt, current, ...others];
   const chosen = listOf(...choices, !isPromoted && connection.fingerprint).find(
     (one) => String(one) === from,
