@@ -1,4 +1,5 @@
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
+import { listOf } from '../../core/text.ts';
 import { adviseKeepingData } from '../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../engines/metastore/newCluster/plan.ts';
 import { type ApplyResult, nextByDecision, refuseByDecision } from '../../plans/flow.ts';
@@ -45,7 +46,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results, health, moved, durationMs },
-      text: forcedText(plan, forced),
+      text: listOf(forcedText(plan, forced), await admin.describeCopies()).join('\n'),
       next: '`vlog-dr verify`, and `vlog-dr fence` when unreachable LogServers return.',
       exit: isWhole && !leavesWork(plan) ? EXIT.done : EXIT.attention,
     };

@@ -267,6 +267,9 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
   /** Returns a client for the registers that these members serve. The caller must close it. */
   registers(members: readonly MemberConfig[]): Registers;
 
+  /** Says where copies of the data stay on this machine, if there are any. */
+  describeCopies(): Promise<string | undefined>;
+
   close(): Promise<void>;
 }
 

@@ -43,7 +43,7 @@ export class WorkDir {
   }
 
   sweepOnce(): Promise<void> {
-    this.#swept ??= sweep(this.#clock, this.#dir);
+    this.#swept ??= sweep(this.#clock, this.#dir).then(() => this.#removeAbandoned());
     return this.#swept;
   }
 
@@ -71,10 +71,16 @@ export class WorkDir {
   /** Provides a run that is removed afterwards. No recovery ever takes its copies for survivors. */
   withTrialRun<T>(use: (run: Run) => Promise<T>): Promise<T> {
     return this.withScratch('rehearsal', async (dir) => {
-      await this.#removeAbandoned();
       await orDiskError(dir, () => makeDirectory(dir));
       return await use({ runId: basename(dir), dir });
     });
+  }
+
+  /** Says where copies stay after this command: those of runs, and those of commands that were killed. */
+  async describeCopies(): Promise<string | undefined> {
+    const names = await readdir(this.#dir).catch(() => []);
+    if (names.every((name) => this.#scratch.has(join(this.#dir, name)))) return undefined;
+    return `Copies of the MetaStore's data are kept in ${this.#dir}. Delete that directory once the recovery is verified.`;
   }
 
   /** Removes the temporary copies of an interrupted command. */
@@ -82,7 +88,7 @@ export class WorkDir {
     await Promise.all([...this.#scratch].map((dir) => this.#remove(dir)));
   }
 
-  /** A scheduled rehearsal that keeps being killed would otherwise fill the disk that a recovery needs. */
+  /** A killed command leaves its copies, and a scheduled one would otherwise fill the disk that a recovery needs. */
   async #removeAbandoned(): Promise<void> {
     const names = await readdir(this.#dir).catch(() => []);
     for (const name of names.filter((one) => one.startsWith(SCRATCH))) {

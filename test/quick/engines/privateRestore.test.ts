@@ -130,6 +130,16 @@ describe('a rehearsal', () => {
     expect(await readdir(workDir)).toEqual(['01RUN', 'look-2-busy']);
   });
 
+  test('copies that outlast a command are named, and its own temporary ones are not', async () => {
+    const workDir = await mkdtemp(join(tmpdir(), 'vlog-dr-rehearsal-'));
+    onTestFinished(() => rm(workDir, { recursive: true }));
+    const work = new WorkDir({ workDir, clock: { now: () => NOW } as never });
+    await mkdir(await work.reserve('programs'));
+    expect(await work.describeCopies()).toBeUndefined();
+    await mkdir(work.run('01RUN').dir);
+    expect(await work.describeCopies()).toContain(`kept in ${workDir}.`);
+  });
+
   test('appears in doctor with its age and outcome', async () => {
     const stateDir = await mkdtemp(join(tmpdir(), 'vlog-dr-rehearsal-'));
     onTestFinished(() => rm(stateDir, { recursive: true }));

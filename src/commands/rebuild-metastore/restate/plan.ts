@@ -73,7 +73,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
         }),
         ...applied,
       },
-      text: writtenText(done, applied),
+      text: listOf(writtenText(done, applied), await admin?.describeCopies()).join('\n'),
       next: adviseAfterApply(done, applied),
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };

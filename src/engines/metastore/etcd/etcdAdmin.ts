@@ -328,6 +328,10 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     return this.#engine.openRegisters(members.map(({ clientUrl }) => clientUrl));
   }
 
+  describeCopies(): Promise<string | undefined> {
+    return this.#work.describeCopies();
+  }
+
   async close(): Promise<void> {
     this.#closing.abort();
     await Promise.all([this.#calls.close(), this.#work.close()]);

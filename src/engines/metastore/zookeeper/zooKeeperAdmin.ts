@@ -322,6 +322,10 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
     return new ZooKeeperMetaStore(this.#optionsFor(members));
   }
 
+  describeCopies(): Promise<string | undefined> {
+    return this.#work.describeCopies();
+  }
+
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#work.close();
