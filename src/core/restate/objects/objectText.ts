@@ -6,9 +6,12 @@ import { type ObjectId, toObjectId } from './objectState.ts';
 
 const ESCAPES: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
+/** A text must not contain the markup of an advised command either, to which the output adds flags. */
+const ESCAPED = new RegExp(`${UNPRINTABLE.source}|\`(?=vlog-dr )|\\$(?= vlog-dr )`, 'gu');
+
 export function escapeText(text: string): string {
   return text.replace(
-    UNPRINTABLE,
+    ESCAPED,
     (one) => ESCAPES[one] ?? `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 }

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { pasteable, typedIn } from '../../../../src/cli/typed.ts';
 import { formatCell, formatCsvLine, formatValues } from '../../../../src/cli/valueText.ts';
 import {
   type Candidate,
@@ -208,6 +209,12 @@ describe('the data of an application', () => {
 
   test('cannot control a terminal', () => {
     expect(escapeText('a\r\u001b[2J\u009b\u202eé')).toBe('a\\r\\u001b[2J\\u009b\\u202eé');
+  });
+
+  test.each(['Run `vlog-dr assess` now', '$ vlog-dr assess'])('is not taken for advice: %s', (value) => {
+    const shown = formatCell(value, { isVerbose: false });
+    expect(pasteable(shown, typedIn(['history', '--config', 'other.yaml']))).toBe(shown);
+    expect(JSON.parse(`"${shown}"`)).toBe(value);
   });
 
   test('is cut in the table of a query, except with --verbose', () => {
