@@ -76,11 +76,12 @@ export async function findPrunableData(archive: LogArchive, needs: DataNeeds): P
     keys.filter((key) => key.endsWith(SET_ASIDE)).map((key) => logletOfKey(key)?.logletId),
   );
   const all = keys.flatMap((key) => dataOfKey(key) ?? []);
+  const resolver = new Resolver(archive);
   const found: PrunableData[] = [];
   for (const [logletId, names] of grouped(all, (named) => named.logletId)) {
     const { pages = [] } = skipped.find((loglet) => loglet.logletId === logletId) ?? {};
     const loglet = { logId, logletId, names, skipped: pages, hasSetAside: setAside.has(logletId) };
-    found.push(await examineLoglet(archive, loglet, needs));
+    found.push(await examineLoglet(resolver, loglet, needs));
   }
   return {
     unneeded: found.flatMap(({ unneeded }) => unneeded),
@@ -91,13 +92,13 @@ export async function findPrunableData(archive: LogArchive, needs: DataNeeds): P
 }
 
 async function examineLoglet(
-  archive: LogArchive,
+  resolver: Resolver,
   loglet: ListedLoglet,
   needs: DataNeeds,
 ): Promise<PrunableData> {
+  const { archive } = resolver;
   const { logId, logletId, names } = loglet;
   const toKey = (object: DataObject): string => objectKey(archive.clusterId, logId, logletId, object);
-  const objects = objectsIn(names);
   const pageStarts = new Set(loglet.skipped.map(({ from }) => from));
   // A damaged object that has a twin stays until it is trimmed, and makes no other object superfluous.
   const isReplaced = (named: NamedData): boolean =>
@@ -116,8 +117,7 @@ async function examineLoglet(
     whole !== undefined && object.from >= whole.from && object.to <= whole.to && !merged.has(object);
   const own = await listOwnKeys(archive, loglet);
   const mayDelete = (object: DataObject): boolean => own?.has(toKey(object)) !== false;
-  const keptFrom = await findKeptStart(archive, loglet, needs.from);
-  const trimmed = objects.filter((object) => object.to <= keptFrom && mayDelete(object));
+  const trimmed = (await listTrimmed(resolver, loglet, needs)).filter(mayDelete);
   const unlisted = manifests.unlisted.filter(mayDelete);
   const surplus = new Set(manifests.unlisted);
   const listed = untrimmed.filter((object) => !surplus.has(object));
@@ -151,18 +151,24 @@ async function filterReplaced(
   return duplicates.filter((object) => within(object, holes).length === 0);
 }
 
-/** A damaged merged object can be reassembled only as a whole, so its trimmed parts are still needed. */
-async function findKeptStart(
-  archive: LogArchive,
+/** Lists the trimmed objects that no restore needs, not even to assemble a lost object. */
+async function listTrimmed(
+  resolver: Resolver,
   { logId, logletId, names }: ListedLoglet,
-  neededFrom: Position,
-): Promise<Position> {
+  { from, points }: DataNeeds,
+): Promise<DataObject[]> {
   const objects = objectsIn(names);
-  for (const object of objects.filter(({ from, to }) => from < neededFrom && neededFrom < to)) {
-    const hasTrimmedParts = objects.some(({ to }) => object.from < to && to <= neededFrom);
-    if (hasTrimmedParts && !(await archive.isIntact(logId, logletId, object))) return object.from;
-  }
-  return neededFrom;
+  const trimmed = objects.filter(({ to }) => to <= from);
+  const named = [
+    ...(points?.manifests.values() ?? []),
+    ...names.flatMap((one) => toWholeNeed(logId, one) ?? []),
+  ];
+  const remaining = named.filter((need) => need.logletId === logletId && need.to > from);
+  if (trimmed.length === 0 || (trimmed.length === objects.length && remaining.length === 0)) return trimmed;
+  const kept = new Set(await resolver.listPartsBefore({ logId, logletId }, from, remaining));
+  return trimmed.filter(
+    (object) => !kept.has(objectKey(resolver.archive.clusterId, logId, logletId, object)),
+  );
 }
 
 /** Inherited objects are deleted with the backups of their own cluster. Returns `undefined` if the loglet has none. */

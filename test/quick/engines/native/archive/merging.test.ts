@@ -2,10 +2,11 @@ import { expect, test } from 'vitest';
 import { formatTime } from '../../../../../src/core/moment.ts';
 import { MERGE_LIMITS, MergePlanner } from '../../../../../src/core/native/merging.ts';
 import { backupData } from '../../../../../src/engines/native/backup/backupData.ts';
+import { createNativePoint } from '../../../../../src/engines/native/backup/createPoint.ts';
 import { GRACE_MS } from '../../../../../src/engines/native/backup/pruneData.ts';
 import { prepareDataBackup } from '../../../../../src/engines/native/backup/repairData.ts';
 import { verify } from '../../../../../src/engines/native/verify/verify.ts';
-import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
+import { logletOfKey, objectOfKey, SET_ASIDE } from '../../../../../src/repository/native/data/format.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
 import { agedEntry, agedText, PERIODS_PER_DAY } from '../../../../support/agedArchive.ts';
 import { startAgedSite } from '../../../../support/agedSite.ts';
@@ -217,6 +218,24 @@ test('a prune keeps the trimmed objects that are needed to reassemble a damaged 
   const expected = (await texts(aged.site.log())).join('');
   aged.site.lose();
   expect(await aged.site.restore()).toBe(expected);
+});
+
+test("a prune keeps the trimmed objects from which a point's deleted object is assembled", async () => {
+  const { site, ...aged } = await start();
+  await aged.upkeep();
+  await site.log().trim(5n);
+  const { id } = await createNativePoint(site.open(), 'kept');
+  const merged = await aged.findMerged();
+  await aged.repository.delete(merged);
+  // After a dismissal, only the digest of the lost object shows that the other objects have its entries.
+  await aged.repository.put(`${merged}${SET_ASIDE}`, new Uint8Array());
+  await aged.clock.sleep(GRACE_MS + 1);
+  for (const key of await site.listArchiveKeys(CLUSTER_ID))
+    if (!key.endsWith('.entries')) await aged.repository.delete(key);
+  const expected = (await texts(site.log())).join('');
+  await aged.prune(0);
+  site.lose();
+  expect(await site.restore(id)).toBe(expected);
 });
 
 test.each([{}, { appendFirst: true }])(
