@@ -65,3 +65,11 @@ export function interleaved<T>(queues: readonly (readonly T[])[]): T[] {
   const longest = Math.max(0, ...queues.map((queue) => queue.length));
   return Array.from({ length: longest }, (_, row) => queues.flatMap((queue) => queue[row] ?? [])).flat();
 }
+
+/** Walks a graph. The result begins with `start`, and nearer nodes come first. */
+export function listReachable<T>(start: T, listNext: (node: T) => readonly T[]): T[] {
+  const found = new Set([start]);
+  // A set's iterator also visits the elements that are added on the way.
+  for (const node of found) for (const next of listNext(node)) found.add(next);
+  return [...found];
+}

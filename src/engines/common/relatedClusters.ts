@@ -1,14 +1,13 @@
-import { DrError } from '../../core/errors.ts';
-import { clusterId } from '../../core/ids.ts';
-import { plural } from '../../core/text.ts';
+import { listReachable } from '../../core/compare.ts';
+import { DrError, type PortError } from '../../core/errors.ts';
+import { listOf, plural } from '../../core/text.ts';
 import type { ObjectProblem } from '../../repository/checks/problem.ts';
 import { listFolders } from '../../repository/folders.ts';
-import { clustersIn } from '../../repository/identity.ts';
-import { listRecords, readOrigin as readNativeOrigin } from '../../repository/native/lineage/origins.ts';
+import { readLinks } from '../../repository/native/lineage/graph.ts';
 import type { Repository } from '../../repository/repository.ts';
-import { readOrigin as readRestateOrigin } from '../../repository/restate/bases/origins.ts';
+import { readOrigin } from '../../repository/restate/bases/origins.ts';
 import { isFingerprint } from '../../repository/retentionPolicy.ts';
-import { toArray } from '../../system/concurrency.ts';
+import { TaskPool, toArray } from '../../system/concurrency.ts';
 
 /**
  * Unrelated clusters may share a repository and use their own keys. An untrusted object therefore concerns a cluster
@@ -23,30 +22,28 @@ export interface RelatedClusters {
   readonly damaged: readonly string[];
 }
 
+/** The clusters before a restored one: its source, and those that it has replaced. */
+interface Predecessors {
+  readonly cluster: string;
+  readonly earlier: readonly string[];
+  /** Why they are unknown. */
+  readonly failure?: DrError | PortError | undefined;
+}
+
 /** Follows the origins that any of the views of a repository can read. */
 export async function findRelatedClusters(
   views: readonly Repository[],
   cluster: string,
 ): Promise<RelatedClusters> {
-  const candidates = new Set([cluster]);
-  for (const view of views)
-    for (const one of await (isFingerprint(cluster) ? listFingerprints(view) : listNativeIds(view)))
-      candidates.add(one);
-  const restores: string[][] = [];
-  const damaged = new Map<string, string>();
-  for (const one of candidates)
-    for (const view of views)
-      try {
-        restores.push([one, ...(await listSourceAndReplaced(view, one))]);
-      } catch (error) {
-        if (!(error instanceof DrError) || error.code !== 'E_BAD_SNAPSHOT') throw error;
-        damaged.set(one, String(error.context?.key));
-      }
-  const related = new Set([cluster]);
-  // A set's iterator also visits the elements that are added on the way.
-  for (const one of related)
-    for (const other of restores.filter((members) => members.includes(one)).flat()) related.add(other);
-  return { clusters: [...related], damaged: [...related].flatMap((one) => damaged.get(one) ?? []) };
+  const read = isFingerprint(cluster) ? readRestatePredecessors : readNativePredecessors;
+  const restores = (await TaskPool.each(views, 1, read)).flat();
+  for (const { failure } of restores) if (failure !== undefined && !isDamage(failure)) throw failure;
+  const groups = restores.map(({ cluster: restored, earlier }) => [restored, ...earlier]);
+  const clusters = listReachable(cluster, (one) => groups.filter((group) => group.includes(one)).flat());
+  const damaged = restores.flatMap(({ cluster: restored, failure }) =>
+    isDamage(failure) && clusters.includes(restored) ? String(failure.context.key) : [],
+  );
+  return { clusters, damaged: [...new Set(damaged)] };
 }
 
 export async function listFingerprints(repository: Repository): Promise<string[]> {
@@ -56,28 +53,38 @@ export async function listFingerprints(repository: Repository): Promise<string[]
   return [...new Set(found)];
 }
 
-async function listNativeIds(repository: Repository): Promise<string[]> {
-  return [...(await clustersIn(repository)), ...(await listRecords(repository)).map((ref) => ref.clusterId)];
+function isDamage(error: unknown): error is DrError {
+  return error instanceof DrError && error.code === 'E_BAD_SNAPSHOT';
 }
 
-/** Lists the source of a restored cluster, and the clusters that it has replaced. */
-async function listSourceAndReplaced(repository: Repository, cluster: string): Promise<string[]> {
-  if (isFingerprint(cluster)) {
-    const origin = await readRestateOrigin(repository, BigInt(cluster));
-    return origin === undefined ? [] : [origin.source.fingerprint, origin.replaces];
-  }
-  const origin = await readNativeOrigin(repository, clusterId(cluster));
-  if (origin === undefined) return [];
-  const replaced = origin.intent?.replaces.map((one) => one.clusterId) ?? [];
-  return [origin.source, origin.formerId ?? origin.source, ...replaced];
+async function readRestatePredecessors(repository: Repository): Promise<Predecessors[]> {
+  return await TaskPool.each(await listFingerprints(repository), 1, async (cluster) => {
+    try {
+      const origin = await readOrigin(repository, BigInt(cluster));
+      return { cluster, earlier: listOf(origin?.source.fingerprint, origin?.replaces) };
+    } catch (failure) {
+      if (!isDamage(failure)) throw failure;
+      return { cluster, earlier: [], failure };
+    }
+  });
+}
+
+async function readNativePredecessors(repository: Repository): Promise<Predecessors[]> {
+  const links = await readLinks(repository, { includesUnrecorded: true });
+  return links.map(({ clusterId, origin, failure }) => {
+    const replaced = origin?.intent?.replaces.map((one) => one.clusterId) ?? [];
+    return { cluster: clusterId, earlier: listOf(origin?.source, origin?.formerId, ...replaced), failure };
+  });
 }
 
 /** Lists the clusters in a native cluster's past. Its copies are not among them, and may have keys of their own. */
 export async function listEarlierClusters(repository: Repository, cluster: string): Promise<string[]> {
-  const found = new Set([cluster]);
-  for (const one of found)
-    for (const earlier of await listSourceAndReplaced(repository, one)) found.add(earlier);
-  return [...found].slice(1);
+  const restores = await readNativePredecessors(repository);
+  return listReachable(cluster, (one) => {
+    const { earlier = [], failure } = restores.find((restore) => restore.cluster === one) ?? {};
+    if (failure !== undefined) throw failure;
+    return earlier;
+  }).slice(1);
 }
 
 export function listClusterPrefixes(cluster: string): string[] {

@@ -1,6 +1,7 @@
 import { z } from 'zod';
 import type { Frozen } from '../../codec/common.ts';
 import { clusterIdSchema, positionSchema } from '../../codec/common.ts';
+import { listReachable } from '../../compare.ts';
 import type { ClusterId } from '../../ids.ts';
 import { listOf } from '../../text.ts';
 
@@ -174,11 +175,4 @@ export class ClusterLineage<R extends Restore = Restore> {
 
 export function isReplacing({ replaces }: Pick<Restore, 'replaces'>, clusterId: ClusterId): boolean {
   return replaces.some((one) => one.clusterId === clusterId);
-}
-
-/** The result begins with `start`, and nearer clusters come first. */
-function listReachable(start: ClusterId, listNext: (id: ClusterId) => readonly ClusterId[]): ClusterId[] {
-  const found = new Set([start]);
-  for (const id of found) for (const next of listNext(id)) found.add(next);
-  return [...found];
 }
