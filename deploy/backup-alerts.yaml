@@ -27,6 +27,13 @@ groups:
         annotations:
           summary: The follower cannot use its edited configuration, so the repository still has the previous one.
           action: Read the reason in the follower's output.
+      - alert: VlogDrConfigOutdated
+        expr: vlog_dr_alarms{kind="configOutdated"} > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: The cluster differs from the configuration of vlog-dr, so a recovery could miss data.
+          action: Run `vlog-dr doctor`, which says what to change.
       - alert: VlogDrClusterReplaced
         expr: vlog_dr_alarms{kind="replaced"} > 0
         labels: { severity: page }

@@ -26,6 +26,13 @@ export interface PlanTarget {
   nameMetaStore(evidence: EvidenceOptions): string;
   /** Throws `E_WRONG_CLUSTER` if the plan was made for another cluster or another engine. */
   assertOwns(plan: Plan, isResumed?: boolean): void;
+  /**
+   * Compares the configuration with the cluster. Returns the sentences that the operator should read before this plan,
+   * and those that say what is still to be changed after it.
+   */
+  compareConfig(
+    plan: Plan,
+  ): Promise<{ readonly warnings: readonly string[]; readonly tasks: readonly string[] }>;
   /** Throws if the running cluster is in a state in which a plan of this kind must not change it. */
   assertChangeable(saved: SavedPlan): Promise<void>;
   /** Opens the context of `PlanKind.apply`. After `assertOwns`, it is the context that the kind expects. */
@@ -129,6 +136,7 @@ export async function finishPlan<P extends Plan, Connection>(
       );
   }
   if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
+  for (const warning of (await target.compareConfig(plan)).warnings) app.reporter.warn(warning);
   const usual = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
   const safer = app.typed && kind.wayWithoutLoss?.(plan, app.typed);
   const next = safer ?? usual;
@@ -161,14 +169,18 @@ export async function applyPlan<P extends Plan, Connection>(
     app.out.result({ ...plan, targetMetaStore, applied: false }, () => 'Nothing was changed.');
     return (kind.exitCode ?? exitByDecision)(plan);
   }
-  await target.assertChangeable(saved);
+  const [{ warnings, tasks }] = await Promise.all([
+    target.compareConfig(plan),
+    target.assertChangeable(saved),
+  ]);
+  for (const warning of warnings) app.reporter.warn(warning);
   const recap = listOf(kind.recap?.(plan).join(' '), ...recapConsents(plan));
   if (recap.length > 0 && !app.flags.yes) app.reporter.text(recap.join('\n'));
   const sentence = `The ${inflect(plan.actions.length, 'step')} above will run.`;
   const consent = await confirmApply(app, target.cluster, sentence);
   if (begun !== undefined)
     app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
-  return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind));
+  return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind), tasks);
 }
 
 /** Resumes a run that was killed or stopped. The operator already consented when the run started. */
@@ -180,8 +192,8 @@ export async function resumeRun<P extends Plan, Connection>(
 ): Promise<ExitCode> {
   const target = app.planTarget(connection);
   showPlan(app, target, saved, kind);
-  await target.assertChangeable(saved);
-  return print(app, await runPlan(app, connection, saved, kind));
+  const [{ tasks }] = await Promise.all([target.compareConfig(saved.plan), target.assertChangeable(saved)]);
+  return print(app, await runPlan(app, connection, saved, kind), tasks);
 }
 
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
@@ -190,8 +202,9 @@ interface PlanOutcome extends Pick<ApplyResult, 'text' | 'exit'> {
   readonly next: Advice;
 }
 
-function print(app: Cli, { document, text, next, exit }: PlanOutcome): ExitCode {
-  app.out.result(document, () => text, next);
+function print(app: Cli, { document, text, next, exit }: PlanOutcome, tasks: readonly string[]): ExitCode {
+  const lines = [text, ...tasks.map((task) => `Still to do: ${task}`)];
+  app.out.result({ ...document, ...(tasks.length > 0 && { tasks }) }, () => lines.join('\n'), next);
   return exit;
 }
 

@@ -6,6 +6,7 @@ import { usageError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { SECOND_MS } from '../../core/quantities.ts';
 import { assessRestate } from '../../engines/assess/restate/assess.ts';
+import { compareConfig } from '../../engines/clusters/compareConfig.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import { withWaitLimit } from '../../repository/backends/waitLimit.ts';
 import { limitProbes } from '../../repository/limited.ts';
@@ -48,9 +49,15 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
 };
 
 export function assessAny(connection: AnyConnection): Promise<Assessment> {
-  return withWaitLimit(THROTTLED_MS, () =>
-    connection.engine === 'restate' ? assessRestate(connection) : assess(connection.cluster),
-  );
+  return withWaitLimit(THROTTLED_MS, async () => {
+    const differences = compareConfig(connection).then((comparison) => comparison.differences);
+    const assessing =
+      connection.engine === 'restate'
+        ? assessRestate({ ...connection, differences })
+        : assess(connection.cluster, differences);
+    const [assessment] = await Promise.all([assessing, differences]);
+    return assessment;
+  });
 }
 
 /**

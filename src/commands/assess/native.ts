@@ -1,6 +1,7 @@
 import { commandOn, type NextCommand } from '../../core/commandLine.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { commandFor, playbookFor, verbFor } from '../../core/findings/causes.ts';
+import type { Difference } from '../../core/findings/differences.ts';
 import { isDivergence } from '../../core/findings/divergence.ts';
 import { type Finding, severityOf } from '../../core/findings/finding.ts';
 import { isFull } from '../../core/findings/metaStore.ts';
@@ -95,8 +96,11 @@ const RESTORE_ALL: ReadonlySet<Finding['code']> = new Set([
 const BLOCK_ALL: ReadonlySet<Finding['code']> = new Set(['WRONG_CLUSTER', 'METASTORE_ACCESS_FAILED']);
 
 /** Assesses a native cluster, and proposes the first command whose plan would help. */
-export function assess(cluster: Cluster): Promise<Assessment> {
-  return assessNative(cluster, { chooseNext: (state, findings) => nextStep(cluster, state, findings) });
+export function assess(cluster: Cluster, differences?: Promise<readonly Difference[]>): Promise<Assessment> {
+  return assessNative(cluster, {
+    differences,
+    chooseNext: (state, findings) => nextStep(cluster, state, findings),
+  });
 }
 
 /** Returns `null` if no command helps now: either servers must come back, or the loss is permanent. */

@@ -5,6 +5,7 @@ import { metaStoreAt } from '../../config/normalize.ts';
 import { DrError, refusal } from '../../core/errors.ts';
 import type { EvidenceOptions } from '../../core/evidence.ts';
 import type { ClusterId } from '../../core/ids.ts';
+import { compareConfig } from '../../engines/clusters/compareConfig.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import type { Drivers } from '../../engines/clusters/drivers.ts';
 import { assertMembersAgree } from '../../engines/common/memberAgreement.ts';
@@ -73,6 +74,14 @@ export interface RestateApplying<P extends Plan> extends RestateContext {
   readonly journal: Journal;
 }
 
+/** A plan has already waited for the members that are down. */
+const COMPARE_MS = 1_000;
+const STORE_RECOVERIES: ReadonlySet<string> = new Set([
+  'rebuild-metastore',
+  'force-new-cluster',
+  'rebuild-registers',
+]);
+
 /** Presents a connection of either engine to the plan flow. */
 export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: RunStore): PlanTarget {
   return {
@@ -81,6 +90,13 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     hasRepository: connection.config.repository !== undefined,
     nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
+    compareConfig: async ({ kind }) => {
+      const { differences, tasks } = await compareConfig(connection, { patienceMs: COMPARE_MS });
+      return {
+        warnings: differences.map(({ message }) => message),
+        tasks: STORE_RECOVERIES.has(kind) ? tasks : [],
+      };
+    },
     assertChangeable: async (saved) => {
       // After the loss of a zone, each check can wait for a timeout.
       await Promise.all([

@@ -3,6 +3,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import { findUnrestorable } from '../../core/findings/backups.ts';
+import { type Difference, reportDifferences } from '../../core/findings/differences.ts';
 import type { Finding, FindingCode } from '../../core/findings/finding.ts';
 import { estimateTotalLoss, findArchiveProblems } from '../../core/findings/native/archive.ts';
 import {
@@ -46,6 +47,8 @@ interface AssessOptions {
   readonly chooseNext?: (state: ClusterState, findings: readonly Finding[]) => Assessment['next'];
   /** A follower repeats the assessment, so it reads neither other clusters' backups nor every open batch. */
   readonly isRoutine?: boolean;
+  /** The comparison with the configuration, which runs meanwhile. */
+  readonly differences?: Promise<readonly Difference[]> | undefined;
 }
 
 /**
@@ -55,7 +58,7 @@ interface AssessOptions {
  */
 export async function assessNative(
   given: Cluster,
-  { chooseNext = () => null, isRoutine = false }: AssessOptions = {},
+  { chooseNext = () => null, isRoutine = false, differences }: AssessOptions = {},
 ): Promise<Assessment> {
   const reads =
     given.archive && new WatchedReads(withCatalogue(given.archive.repository, given.clock), given.clusterId);
@@ -104,6 +107,7 @@ export async function assessNative(
     ...withReturnedServers(state, dropLogFindings(found, restore), returned),
     ...reportUnexported(stored, takenAt),
     ...reportRecreation(sameNamed),
+    ...reportDifferences((await differences) ?? []),
     ...findUnrestorable({ ...point, ...tested }),
   ];
   findings.push(...(reads?.report(findings) ?? []));

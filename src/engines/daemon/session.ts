@@ -15,6 +15,7 @@ import { watchReplacement } from '../native/follow/replacement.ts';
 import { requireBackups } from '../restate/connection.ts';
 import { Pruner } from '../restate/follow/baseKeeper.ts';
 import { runUntilReplaced } from '../restate/follow/replacement.ts';
+import { watchDifferences } from './differences.ts';
 import { watchFindings } from './findings.ts';
 import { followLocks } from './locks.ts';
 import { runUntilTakenOver } from './restored.ts';
@@ -98,6 +99,7 @@ export async function openSession(
       followLocks(connection, host, signal),
       connection.engine === 'native' && watchReplacement(requireRepository(connection), alarms, signal),
       watchFindings(host, assessor, signal),
+      watchDifferences(host, connection, { assessMs: assessor.everyMs, signal }),
     ]);
     await Promise.all([
       others.finally(() => stopBackup.abort()),

@@ -2,34 +2,43 @@ import type { AnyConfig } from '../../config/config.ts';
 import { shellText } from '../../core/commandLine.ts';
 import { asFailure, DrError, ignorePortError, reasonOf } from '../../core/errors.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
-import { listed, listOf } from '../../core/text.ts';
+import { listed } from '../../core/text.ts';
 import { RecordArchive } from '../../repository/restate/records/recordArchive.ts';
+import { type Comparison, compareConfig } from '../clusters/compareConfig.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
 import type { Drivers } from '../clusters/drivers.ts';
 import { requireMembers } from '../clusters/members.ts';
 import type { MetaStoreAdmin } from '../metastore/admin.ts';
-import { formatSettings } from '../metastore/memberList/memberList.ts';
 import type { RestateConnection } from '../restate/connection.ts';
 import { checkMemberHosts } from './members.ts';
 import { type DoctorCheck, failed, passed, preventing, type Recovery, warned } from './result.ts';
 
-type Deps = Pick<Drivers, 'openMetaStoreAdmin' | 'openRegisterStoreAdmin' | 'readMemberList'>;
+type Deps = Pick<Drivers, 'openMetaStoreAdmin' | 'openRegisterStoreAdmin'>;
 
+const CLUSTER = 'The cluster, compared with the configuration';
 const MEMBERS = "The MetaStore's members";
 const OF_MEMBERS: readonly Recovery[] = ['lost-majority', 'lost-member'];
 
 /** Runs the preconditions that only a recovery has, which everyday commands would never reveal. */
 export async function checkRecoveries(deps: Deps, connection: AnyConnection): Promise<DoctorCheck[]> {
   const { config } = connection;
+  const comparing = compareConfig(connection);
   const checks = await Promise.all([
-    metaStoreTraits(config.metaStore.kind).isReplicated ? checkNewCluster(deps, connection) : [],
+    comparing.then(({ differences }) =>
+      differences.flatMap(({ subject, message }) => (subject === 'members' ? [] : failed(CLUSTER, message))),
+    ),
+    metaStoreTraits(config.metaStore.kind).isReplicated ? checkNewCluster(deps, connection, comparing) : [],
     checkEtcdUser(config),
     connection.engine === 'restate' ? checkTemporaryNode(connection) : [],
   ]);
   return checks.flat();
 }
 
-async function checkNewCluster(deps: Deps, connection: AnyConnection): Promise<DoctorCheck[]> {
+async function checkNewCluster(
+  deps: Deps,
+  connection: AnyConnection,
+  comparing: Promise<Comparison>,
+): Promise<DoctorCheck[]> {
   const { config } = connection;
   try {
     await requireMembers(connection);
@@ -39,7 +48,7 @@ async function checkNewCluster(deps: Deps, connection: AnyConnection): Promise<D
     if (admin === undefined) return [];
     const programs = `Programs for a private ${metaStoreTraits(admin.kind).product}`;
     const [members, hosts, installed] = await Promise.all([
-      runCheck(MEMBERS, () => compareMembers(deps, config, admin)),
+      comparing.then((comparison) => judgeMembers(comparison, admin)),
       checkMemberHosts(config, async () => admin),
       runCheck(programs, async () => passed(programs, await admin.checkPrograms())),
     ]);
@@ -53,25 +62,14 @@ async function checkNewCluster(deps: Deps, connection: AnyConnection): Promise<D
 }
 
 /** Nothing else uses the members' addresses before a recovery, so a mistake in them would go unnoticed. */
-async function compareMembers(
-  deps: Deps,
-  config: AnyConfig,
+function judgeMembers(
+  { differences, failure }: Comparison,
   admin: Pick<MetaStoreAdmin, 'kind' | 'members'>,
-): Promise<DoctorCheck> {
+): DoctorCheck {
+  const messages = differences.flatMap(({ subject, message }) => (subject === 'members' ? message : []));
+  if (messages.length > 0) return failed(MEMBERS, messages.join(' '));
+  if (failure !== undefined) return describeFailure(MEMBERS, failure);
   const { product } = metaStoreTraits(admin.kind);
-  const list = await deps.readMemberList(config);
-  if (list !== undefined && list.unconfigured.length > 0) {
-    const detail = listOf(
-      `${product} lists ${listed(list.unconfigured)}, but the configuration does not.`,
-      list.unlocated.length > 0
-        ? 'Add every member to `metaStore`.'
-        : `Unless you are moving a member, make \`metaStore\` agree with ${formatSettings(list.settings)}`,
-    );
-    return failed(MEMBERS, detail.join(' '));
-  }
-  const [misdirected] = list?.misdirected ?? [];
-  if (misdirected !== undefined)
-    return failed(MEMBERS, `the clientUrl of ${misdirected} does not lead to that member`);
   return passed(MEMBERS, `${listed(admin.members.map(({ name }) => name))}; ${product} has no other voter`);
 }
 

@@ -35,6 +35,7 @@ async function confirmation(
     nameMetaStore: () => metaStore,
     assertOwns: () => {},
     assertChangeable: async () => {},
+    compareConfig: async () => ({ warnings: [], tasks: [] }),
   };
   const out = createOutput(process.stdout, terminal, { isJson: false, isVerbose });
   const app = { flags: { yes: false }, out, reporter, prompter: { typed }, planTarget: () => target };

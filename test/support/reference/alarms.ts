@@ -34,6 +34,9 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
   configNotLoaded:
     'The follower cannot use [an edit of its configuration](../follower.md#editing-the-configuration), and continues with the previous one. ' +
     'The message gives the reason. This alarm does not affect `/health`.',
+  configOutdated:
+    'The cluster differs from the configuration, or an earlier MetaStore is still running, so a recovery could miss data. ' +
+    'The message says what to change. This alarm does not affect `/health`.',
   wrongCluster: 'The Restate metadata store belongs to another cluster. Nothing is written.',
   restorePointFailing:
     'A scheduled restore point could not be created. The follower retries within a minute.',

@@ -383,6 +383,14 @@ export const SERVER_FINDINGS = {
     remedy:
       'Start the missing members with their data, or replace them one at a time. Give every observer a vote.',
   },
+  CONFIG_OUTDATED: {
+    severity: 'warning',
+    engines: ['native', 'restate'],
+    meaning:
+      'The cluster differs from the configuration file, or a MetaStore that the file no longer names is still running.',
+    summary: 'The configuration does not describe the cluster as it is.',
+    remedy: 'Make the change that the finding describes.',
+  },
   METASTORE_TOO_SMALL: {
     severity: 'warning',
     engines: ['restate'],

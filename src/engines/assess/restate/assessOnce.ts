@@ -1,6 +1,7 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
+import { type Difference, reportDifferences } from '../../../core/findings/differences.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
 import { findSplitStore, isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
 import { hasStopped } from '../../../core/findings/restate/clusterState.ts';
@@ -40,6 +41,8 @@ import { describeStandby, findStandby } from './standby.ts';
 export interface AssessRequest extends RestateContext {
   /** Compare the chains with the LSNs in their records, even if no recovery has written the chains. */
   readonly comparesLsns?: boolean;
+  /** The comparison with the configuration, which runs meanwhile. */
+  readonly differences?: Promise<readonly Difference[]>;
 }
 
 /** `copyOf` is set if the cluster is a staging copy of the one with that fingerprint. */
@@ -139,7 +142,8 @@ export async function assessOnce(
     ],
   });
   const revised = await withRepository(context, { observation, findings: checked });
-  const findings = [...revised, ...(reads?.report(revised) ?? [])];
+  const differences = reportDifferences((await given.differences) ?? []);
+  const findings = [...revised, ...(reads?.report(revised) ?? []), ...differences];
   const isUnusable =
     store.state !== 'serves' && isStoreHidden({ ...state, storeAccessFailure: store.accessFailure });
   // If the nodes know no log, only the repository can show whether to rebuild or to restore.

@@ -108,11 +108,17 @@ export const ALARM_KINDS = [
   'criticalFinding',
   /** The configuration file has changed, but the follower cannot use it. */
   'configNotLoaded',
+  /** The cluster differs from the configuration file. */
+  'configOutdated',
 ] as const;
 export type AlarmKind = (typeof ALARM_KINDS)[number];
 
 /** These alarms say nothing about the backups, so they affect neither `/health` nor the exit code. */
-export const NOT_ABOUT_BACKUPS: readonly AlarmKind[] = ['criticalFinding', 'configNotLoaded'];
+export const NOT_ABOUT_BACKUPS: readonly AlarmKind[] = [
+  'criticalFinding',
+  'configNotLoaded',
+  'configOutdated',
+];
 
 const alarm = {
   kind: z.enum(ALARM_KINDS),

@@ -1,18 +1,21 @@
+import { z } from 'zod';
 import type { EtcdConfig } from '../../../config/config.ts';
 import type { MemberConfig } from '../../../config/members.ts';
 import { name as nameSchema } from '../../../config/schema/values.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import { translated } from '../../../log/metastore/etcd/failures.ts';
-import { EtcdGateway, type ListedMember, MEMBERS } from '../../../log/metastore/etcd/gateway.ts';
+import { EtcdGateway, encodeText, type ListedMember, MEMBERS } from '../../../log/metastore/etcd/gateway.ts';
 import { isLoopback, isOverheard } from '../../../system/network.ts';
 import { etcdOptions } from '../../common/credentials.ts';
-import type { MemberList } from './memberList.ts';
+import type { AnonymousReply, AnonymousRequest, MemberList } from './memberList.ts';
 
 type Etcd = Omit<EtcdConfig, 'prefix'>;
 
 /** The reply from one configured address. */
 export interface EndpointReply {
   readonly endpoint: string;
+  readonly clusterId: string;
   readonly memberId: string;
   readonly members: readonly ListedMember[];
 }
@@ -25,7 +28,7 @@ export async function readEtcdMembers(
   const ask = async (endpoint: string): Promise<EndpointReply> => {
     const { header } = await gateway.status(endpoint);
     const { members } = await gateway.ask(endpoint, MEMBERS, {});
-    return { endpoint, memberId: header.member_id, members };
+    return { endpoint, clusterId: header.cluster_id, memberId: header.member_id, members };
   };
   const addresses = new Set([...etcd.endpoints, ...(etcd.members ?? []).map(({ clientUrl }) => clientUrl)]);
   const results = await Promise.all(
@@ -65,6 +68,7 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
   const members: MemberConfig[] = [];
   const unlocated: string[] = [];
   const unconfigured: string[] = [];
+  const voters: MemberList['voters'][number][] = [];
   for (const member of listed) {
     const name = chooseName(member, listed);
     const clientUrl = chooseClientUrl(member, etcd.endpoints, replies);
@@ -74,10 +78,45 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
     const label = `${name} (${member.peerURLs.join(', ')})`;
     if (clientUrl === undefined || peerUrl === undefined) unlocated.push(label);
     else members.push({ name, clientUrl, peerUrl });
-    if (!etcd.members?.some((one) => member.peerURLs.includes(one.peerUrl))) unconfigured.push(label);
+    const isConfigured = etcd.members?.some((one) => member.peerURLs.includes(one.peerUrl)) === true;
+    if (!isConfigured) unconfigured.push(label);
+    // A member that has never started has no data.
+    if (!member.isLearner && member.clientURLs.length > 0)
+      voters.push({
+        name: `member.${name}`,
+        address: peerUrl ?? '',
+        ...omitUndefined({ clientUrl }),
+        isConfigured,
+      });
   }
   members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
-  return { settings: { members }, unlocated, unconfigured };
+  const [identity, addresses] = [replies[0]?.clusterId ?? '', members.map(({ clientUrl }) => clientUrl)];
+  return { settings: { members }, unlocated, unconfigured, identity, addresses, voters };
+}
+
+const COUNT_LOCALLY = {
+  path: '/v3/kv/range',
+  request: z.strictObject({
+    key: z.string(),
+    range_end: z.string(),
+    count_only: z.literal(true),
+    serializable: z.literal(true),
+  }),
+  reply: z.object({ header: z.object({ cluster_id: z.string() }), count: z.string().default('0') }),
+};
+
+/** A member without a majority answers this too. */
+export async function askAnonymously(
+  address: string,
+  { tls, prefix, timeoutMs }: AnonymousRequest,
+): Promise<AnonymousReply> {
+  const config = { kind: 'etcd', endpoints: [address], prefix, ...tls } as const;
+  const gateway = new EtcdGateway(etcdOptions(config, { requestTimeoutMs: timeoutMs }));
+  const range = { key: encodeText(prefix), range_end: encodeText(`${prefix}\u007f`) };
+  const { header, count } = await translated('count registers', () =>
+    gateway.ask(address, COUNT_LOCALLY, { ...range, count_only: true, serializable: true }),
+  ).finally(() => gateway.close());
+  return { identity: header.cluster_id, hasRegisters: count !== '0' };
 }
 
 /** etcd accepts any name, even a duplicate, and a member that has never started has none. */

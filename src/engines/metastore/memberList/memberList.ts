@@ -1,5 +1,14 @@
 import { stringify } from 'yaml';
 
+/** A voting member, as a member list of etcd or ZooKeeper has it. */
+export interface Voter {
+  /** `member.NAME` or `server.MYID`, which `--set-aside` takes. */
+  readonly name: string;
+  /** An etcd member's peer URL, or a ZooKeeper server's host. */
+  readonly address: string;
+  readonly clientUrl?: string;
+}
+
 /** The members that a running etcd or ZooKeeper reports, compared with the configuration. */
 export interface MemberList<Member = object> {
   /** The keys of `metaStore` that describe these members. */
@@ -10,6 +19,28 @@ export interface MemberList<Member = object> {
   readonly unconfigured: readonly string[];
   /** etcd: the configured members that are running, but not at their `clientUrl`. */
   readonly misdirected?: readonly string[];
+  /** It differs between any two clusters that were set up separately. */
+  readonly identity: string;
+  /** The client addresses of the members in `settings`, as URLs. */
+  readonly addresses: readonly string[];
+  readonly voters: readonly (Voter & { readonly isConfigured: boolean })[];
+}
+
+/** A question to one server, without a login. */
+export interface AnonymousRequest {
+  readonly tls: { readonly caFile?: string; readonly certFile?: string; readonly keyFile?: string };
+  /** etcd only: the keys of the registers begin with this. */
+  readonly prefix: string;
+  readonly timeoutMs: number;
+}
+
+export interface AnonymousReply {
+  readonly identity: string;
+  readonly hasRegisters: boolean;
+}
+
+export function describeVoter({ name, address }: Voter): string {
+  return `${name.replace(/^member\./, '')} (${address})`;
 }
 
 /** Formats each setting as one line of YAML in backticks, which can be pasted at any indentation. */

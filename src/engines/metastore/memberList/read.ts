@@ -1,6 +1,10 @@
 import type { AnyConfig } from '../../../config/config.ts';
 import type { MemberList } from './memberList.ts';
 
+export type StoreSettings = Pick<AnyConfig, 'metaStore'> & {
+  readonly timeouts: { readonly requestMs: number };
+};
+
 /**
  * Asks the MetaStore for its members. Returns `undefined` unless it is an etcd or a ZooKeeper, and throws
  * `PortError` if no member answers.
@@ -8,7 +12,7 @@ import type { MemberList } from './memberList.ts';
 export async function readMemberList({
   metaStore,
   timeouts,
-}: Pick<AnyConfig, 'metaStore' | 'timeouts'>): Promise<MemberList | undefined> {
+}: StoreSettings): Promise<MemberList | undefined> {
   if (metaStore.kind === 'etcd')
     return await (await import('./etcd.ts')).readEtcdMembers(metaStore, timeouts.requestMs);
   if (metaStore.kind === 'zookeeper')

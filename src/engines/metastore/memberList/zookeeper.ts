@@ -8,7 +8,14 @@ import {
 } from '../../../log/zookeeper/address.ts';
 import { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { credentialsNow, loginNow } from '../../common/credentials.ts';
-import type { MemberList } from './memberList.ts';
+import { splitUrl } from './configured.ts';
+import {
+  type AnonymousReply,
+  type AnonymousRequest,
+  describeVoter,
+  type MemberList,
+  type Voter,
+} from './memberList.ts';
 
 /** The reply of one server: its `myid`, and the ensemble's `server.N` lines. */
 export interface ServerReply {
@@ -54,7 +61,8 @@ export async function locateMembers(
   const results = await Promise.all(address.servers.map((server) => attempt(() => ask(server))));
   const replies = results.map((result) => (isPortError(result) ? undefined : result));
   if (replies.every((reply) => reply === undefined)) throw results[0];
-  const participants = parseParticipants(replies.find((reply) => reply?.config)?.config ?? '');
+  const config = replies.find((reply) => reply?.config)?.config ?? '';
+  const participants = parseParticipants(config);
   const unanswered = participants.filter(
     ({ myid }) => !replies.some((one) => one?.config && one.myid === myid),
   );
@@ -81,11 +89,44 @@ export async function locateMembers(
     .map(({ server, myid }) => ({ name: `zk${myid}`, address: formatServer(server), myid }));
   const servers = found.map(({ server }) => server);
   const isExtended = servers.length > address.servers.length;
+  const complete = formatZooKeeperUrl({ ...address, servers });
   return {
-    settings: { ...(isExtended && { url: formatZooKeeperUrl({ ...address, servers }) }), members },
-    unlocated: unlocated.map(describe),
-    unconfigured: omitted.map(describe),
+    settings: { ...(isExtended && { url: complete }), members },
+    unlocated: unlocated.map(toVoter).map(describeVoter),
+    unconfigured: omitted.map(toVoter).map(describeVoter),
+    identity: identify(config, url),
+    addresses: splitUrl(complete),
+    voters: participants.map((one) => ({ ...toVoter(one), isConfigured: !omitted.includes(one) })),
   };
+}
+
+export async function askAnonymously(
+  url: string,
+  { tls, timeoutMs }: AnonymousRequest,
+): Promise<AnonymousReply> {
+  const { root, ...address } = parseZooKeeperUrl(url);
+  const session = new ZooKeeperSession({
+    url: formatZooKeeperUrl({ ...address, root: '' }),
+    timeoutMs,
+    auth: () => undefined,
+    tls: credentialsNow(tls),
+  });
+  try {
+    const [config, registers] = [await session.get('/zookeeper/config'), await session.stat(root)];
+    return { identity: identify(config?.data.toString() ?? '', url), hasRegisters: registers !== undefined };
+  } finally {
+    await session.close();
+  }
+}
+
+/** ZooKeeper has no cluster id. An ensemble is known by its `server.N` lines, and a standalone server by its address. */
+function identify(config: string, url: string): string {
+  return (config.match(PARTICIPANT) ?? splitUrl(url)).sort().join(' ');
+}
+
+/** Lists the voters in the text of `/zookeeper/config`. */
+export function parseVoters(config: string): Voter[] {
+  return parseParticipants(config).map(toVoter);
 }
 
 function parseParticipants(config: string): Participant[] {
@@ -104,6 +145,6 @@ function findByHost(
   return matches.length === 1 ? matches[0]?.myid : undefined;
 }
 
-function describe({ myid, host }: Participant): string {
-  return `server.${myid} (${host})`;
+function toVoter({ myid, host }: Participant): Voter {
+  return { name: `server.${myid}`, address: host };
 }

@@ -225,6 +225,7 @@ function createApp(site: Site, process: SimProcess | undefined) {
       nameMetaStore: () => '/metastore',
       assertOwns: () => {},
       assertChangeable: async () => {},
+      compareConfig: async () => ({ warnings: [], tasks: [] }),
       openContext: async (_: unknown, { journal }) => ({
         cluster,
         journal,

@@ -1,0 +1,33 @@
+import { causeOf } from '../../core/errors.ts';
+import type { StoreRecord } from '../../repository/checks/storeRecord.ts';
+import { compareConfig, recordStore } from '../clusters/compareConfig.ts';
+import type { AnyConnection } from '../clusters/connection.ts';
+import { runTask, type TaskContext } from '../common/follow/loop.ts';
+
+/** The interval if the follower does not assess the cluster. */
+const EVERY_MS = 5 * 60_000;
+
+/** Raises an alarm while the cluster differs from the configuration, and keeps the record of the MetaStore current. */
+export async function watchDifferences(
+  { clock, alarms, reporter }: Omit<TaskContext, 'emit'>,
+  connection: AnyConnection,
+  { assessMs, signal }: { readonly assessMs: number; readonly signal: AbortSignal },
+): Promise<void> {
+  const everyMs = assessMs || EVERY_MS;
+  let record: StoreRecord | undefined;
+  await runTask(clock, signal, {
+    round: async () => {
+      const comparison = await compareConfig(connection, { record });
+      const messages = comparison.differences.map(({ message }) => message);
+      if (messages.length > 0) alarms.update('configOutdated', null, messages.join(' '));
+      else if (comparison.failure === undefined) alarms.clear(null, 'configOutdated');
+      record = (await recordStore(connection, comparison)) ? comparison.unrecorded : comparison.record;
+      return everyMs;
+    },
+    failed: (error, failures) => {
+      if (failures === 1)
+        reporter.warn(`Cannot record the members of the MetaStore: ${causeOf(error)} Retrying.`);
+      return everyMs;
+    },
+  });
+}

@@ -1,0 +1,93 @@
+import type { Difference } from '../../../core/findings/differences.ts';
+import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
+import { DAY_MS } from '../../../core/quantities.ts';
+import { inflect, listed, listOf } from '../../../core/text.ts';
+import type { RecordedStore, StoreRecord } from '../../../repository/checks/storeRecord.ts';
+import { describeVoter, formatSettings, type MemberList, type Voter } from './memberList.ts';
+
+/** The pure part of the comparison of `metaStore` with the running store, and with the record of the last backup. */
+
+/** After this long, the clients of a replaced store have been restarted, and its hosts may serve other purposes. */
+const WATCH_FORMER_MS = 7 * DAY_MS;
+
+export function compareMembers(kind: string, list: MemberList): Difference[] {
+  const { unconfigured, unlocated, misdirected = [], settings } = list;
+  const messages = listOf(
+    unconfigured.length > 0 &&
+      `${metaStoreTraits(kind).product} lists ${listed(unconfigured)}, but the configuration does not. ` +
+        `A recovery could not use ${inflect(unconfigured.length, 'its', 'their')} data. ` +
+        (unlocated.length > 0
+          ? 'Add every member to `metaStore`.'
+          : `Unless you are moving a member, make \`metaStore\` agree with ${formatSettings(settings)}`),
+    ...misdirected.map(
+      (name) => `The clientUrl of ${name} in \`metaStore.members\` does not lead to that member.`,
+    ),
+  );
+  return messages.map((message) => ({ subject: 'members', message }));
+}
+
+/** For a store that cannot list its members now. */
+export function describeRecordedMembers(kind: string, missing: readonly Voter[]): Difference[] {
+  if (missing.length === 0) return [];
+  const message =
+    `At the last backup, ${metaStoreTraits(kind).product} also had ${listed(missing.map(describeVoter))}, which the ` +
+    'configuration lacks. Such a member may have the latest data, so add it to `metaStore` before a recovery.';
+  return [{ subject: 'members', message }];
+}
+
+/**
+ * Returns the addresses at which the registers were kept before, and which no longer belong to the configured store.
+ * The `identity` of that store is unknown if it does not answer.
+ */
+export function findFormerStore(
+  record: StoreRecord | undefined,
+  current: RecordedStore & { readonly identity: string | undefined },
+  now: number,
+): StoreRecord['former'] {
+  if (record === undefined) return undefined;
+  const isCurrent = (address: string): boolean => current.addresses.includes(address);
+  const isReplaced =
+    current.identity === undefined ? !record.addresses.some(isCurrent) : current.identity !== record.identity;
+  const { identity: _, voters: __, former: earlier, ...recorded } = record;
+  const candidates = listOf(isReplaced && { ...recorded, until: now }, earlier);
+  return candidates
+    .map((store) => ({ ...store, addresses: store.addresses.filter((address) => !isCurrent(address)) }))
+    .find(({ addresses, until }) => addresses.length > 0 && now - until < WATCH_FORMER_MS);
+}
+
+export function describeMove({ kind, addresses }: RecordedStore): string {
+  return (
+    `The ${metaStoreTraits(kind).product} at ${listed(addresses)} is no longer part of the MetaStore. ` +
+    'Give the current addresses to every client and follower that has an old one, and restart it.'
+  );
+}
+
+export function describeStillRunning({ kind, addresses }: RecordedStore): Difference {
+  const { product } = metaStoreTraits(kind);
+  const message =
+    `An earlier ${product} of this cluster still runs at ${listed(addresses)}, but the configuration names another. ` +
+    'A client that still uses it stops appending at the next reconfiguration. If the configuration is right, give ' +
+    `every client the new address and restart it. Then stop the old ${product} for good, or delete this cluster's registers from it.`;
+  return { subject: 'store', message };
+}
+
+/** A voter that the configuration has ever listed stays known, because the operator may have removed it after its loss. */
+export function toStoreRecord(
+  store: RecordedStore,
+  { identity, voters }: MemberList,
+  {
+    previous,
+    former,
+  }: { readonly previous: StoreRecord | undefined; readonly former: StoreRecord['former'] },
+): StoreRecord {
+  const known = previous?.voters.filter(({ wasConfigured }) => wasConfigured) ?? [];
+  return {
+    ...store,
+    identity,
+    voters: voters.map(({ isConfigured, ...voter }) => ({
+      ...voter,
+      wasConfigured: isConfigured || known.some(({ address }) => address === voter.address),
+    })),
+    ...(former && { former }),
+  };
+}

@@ -1,0 +1,55 @@
+import type { AnyConfig, ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
+import { listZooKeeperMembers } from '../../../config/zookeeperMetaStore.ts';
+import { NODES } from '../../../core/restate/values.ts';
+import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
+import type { RecordedStore } from '../../../repository/checks/storeRecord.ts';
+import type { Voter } from './memberList.ts';
+
+/** The store and the members that the configuration describes. */
+
+type MetaStoreConfig = AnyConfig['metaStore'];
+
+/** Returns `undefined` unless the MetaStore is an etcd or a ZooKeeper. */
+export function describeConfiguredStore(metaStore: MetaStoreConfig): RecordedStore | undefined {
+  if (metaStore.kind === 'zookeeper') return { kind: 'zookeeper', addresses: splitUrl(metaStore.url) };
+  if (metaStore.kind !== 'etcd') return undefined;
+  const addresses = [...metaStore.endpoints, ...(metaStore.members ?? []).map(({ clientUrl }) => clientUrl)];
+  // Restate's keys have no common prefix.
+  return { kind: 'etcd', addresses, prefix: 'prefix' in metaStore ? `${metaStore.prefix}/` : NODES };
+}
+
+/** Returns one URL for each server of an ensemble. */
+export function splitUrl(url: string): string[] {
+  const address = parseZooKeeperUrl(url);
+  return address.servers.map((server) => formatZooKeeperUrl({ ...address, servers: [server] }));
+}
+
+/** Selects the voters of one member list that the configuration lacks. */
+export function listUnconfigured<V extends Voter>(metaStore: MetaStoreConfig, voters: readonly V[]): V[] {
+  if (metaStore.kind === 'zookeeper') return listUnconfiguredServers(metaStore, voters);
+  const members = metaStore.kind === 'etcd' ? (metaStore.members ?? []) : [];
+  // A host may have got another address, or the file may use another name than etcd does.
+  return voters.filter(({ name, address, clientUrl }) =>
+    members.every(
+      (one) => `member.${one.name}` !== name && one.peerUrl !== address && one.clientUrl !== clientUrl,
+    ),
+  );
+}
+
+/** A server without a `myid` may be known to the ensemble by another host name, so each one accounts for a voter. */
+function listUnconfiguredServers<V extends Voter>(
+  config: ZooKeeperMetaStoreConfig,
+  voters: readonly V[],
+): V[] {
+  const { servers } = parseZooKeeperUrl(config.url);
+  const unmatched = [...voters];
+  let unidentified = 0;
+  for (const [index, { myid }] of listZooKeeperMembers(config).entries()) {
+    const at = unmatched.findIndex(({ name, address }) =>
+      myid === undefined ? address === servers[index]?.host : name === `server.${myid}`,
+    );
+    if (at >= 0) unmatched.splice(at, 1);
+    else if (myid === undefined) unidentified += 1;
+  }
+  return unmatched.length > unidentified ? unmatched : [];
+}
