@@ -2,17 +2,20 @@ import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import type { Options } from '../../cli/options.ts';
 import { shellText } from '../../core/commandLine.ts';
+import { hasConsent } from '../../core/consent.ts';
 import type { ExitCode } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import { recoveryId } from '../../core/ids.ts';
 import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { logsIn } from '../../core/native/reconstruct/reconstruct.ts';
 import { inflect, listOf, plural } from '../../core/text.ts';
+import { readStoreRecord } from '../../engines/clusters/compareConfig.ts';
 import { requireMembers } from '../../engines/clusters/members.ts';
 import type { MetaStoreAdmin, SurvivorSource } from '../../engines/metastore/admin.ts';
 import { listMembership } from '../../engines/metastore/newCluster/clusters.ts';
 import type { MembersRequest } from '../../engines/metastore/newCluster/plan.ts';
 import { type EtcdRemains, observeEtcd } from '../../engines/metastore/restateRemains.ts';
+import { assertNoneServes } from '../../engines/metastore/stillRunning.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { finishPlan } from '../../plans/flow.ts';
 import { consentFrom, planNewEtcd, rebuildRegisters } from '../rebuild-metastore/index.ts';
@@ -29,15 +32,24 @@ export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (
   const { cluster, config } = connection;
   const rebuild = options.forCommand('rebuild-metastore');
   const evidence = evidenceFrom(app, rebuild);
-  const [{ extra }, admin] = await Promise.all([
+  const [{ extra }, admin, record] = await Promise.all([
     openEvidence(app, connection, evidence),
     app.openMetaStoreAdmin(config),
+    metaStoreTraits(config.metaStore.kind).isReplicated ? readStoreRecord(connection) : undefined,
   ]);
   const request = parseRequest(options, admin);
   const stage = app.reporter.stage('inspecting copies of the surviving data');
   const given = survivorsIn(app, options);
   const checked = { ...extra, ...parseCheckTime(options) };
-  const remains = await observeRemains({ cluster, admin, given, replace: request.replace, extra: checked });
+  const known = { metaStore: config.metaStore, record };
+  const remains = await observeRemains({
+    cluster,
+    admin,
+    given,
+    known,
+    replace: request.replace,
+    extra: checked,
+  });
   stage.done(foundText(remains));
   requireEvidence(remains);
   assertKnownMembers(request, remains);
@@ -49,6 +61,7 @@ export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (
     recoveryId: recoveryId(app.random.ulid()),
     consent: consentFrom(rebuild, logsIn(remains.observation)),
   });
+  if (hasConsent([...plan.needs, ...plan.given], 'old-metastore-destroyed')) assertNoneServes(remains);
   return finishPlan(app, connection, { plan, evidence, kind: forceNewClusterKind }, options);
 };
 
@@ -72,7 +85,12 @@ async function forceRestate(
   }
   const request = parseRequest(options, admin);
   const stage = app.reporter.stage('inspecting copies of the surviving etcd data');
-  const remains = await observeEtcd(admin, { given: survivorsIn(app, options), replace: request.replace });
+  const known = { metaStore: connection.config.metaStore, record: await readStoreRecord(connection) };
+  const remains = await observeEtcd(admin, {
+    given: survivorsIn(app, options),
+    known,
+    replace: request.replace,
+  });
   stage.done(foundText(remains));
   assertKnownMembers(request, remains);
   const token = `${connection.config.cluster.name}-${app.random.ulid()}`;
@@ -152,7 +170,7 @@ function assertKnownMembers(
   // A repeated command finds the new cluster, and no longer looks for the data that it went without.
   const isOtherData = (name: string): boolean =>
     [...unread, ...survivors].some((one) => one.name === name) ||
-    (serving.length > 0 && /^(?:server|learner)\./.test(name));
+    (serving.length > 0 && /^(?:server|learner|member)\./.test(name));
   const unknown = [...replace, ...setAside.filter((name) => !isOtherData(name))].find(
     (name) => !known.has(name),
   );

@@ -37,9 +37,8 @@ interface ObserveRequest extends RemainsRequest {
 export async function observeRemains({
   cluster,
   admin,
-  given,
-  replace,
   extra,
+  ...request
 }: ObserveRequest): Promise<Remains> {
   const members = await admin.observe();
   // The LogServers are asked last. Connecting now lets their handshakes and timeouts overlap with the rest.
@@ -50,7 +49,7 @@ export async function observeRemains({
     count: ({ chains }) => chains.length,
     compare: (a, b) => byNewestChains(a.chains, b.chains),
   };
-  const remains = await inspectRemains({ admin, rules, members, given, replace });
+  const remains = await inspectRemains({ ...request, admin, rules, members });
   const { serving, survivors, chosen } = remains;
   // Observe the registers as the plan will find them when it writes.
   const opened = admin.kind !== 'file' && serving.length > 0 ? admin.registers(serving) : undefined;

@@ -302,6 +302,8 @@ export const metaStoreHealthSchema = z.strictObject({
       revision: z.string().exactOptional(),
       /** etcd only: `false` if the configuration names this endpoint and etcd's member list does not. */
       isMember: z.literal(false).exactOptional(),
+      /** etcd only: set if the member is unreachable, but has joined the cluster that answers and so has its data. */
+      hasJoined: z.literal(true).exactOptional(),
       /** `false` for an etcd learner or a ZooKeeper observer, neither of which counts towards a majority. */
       isVoter: z.literal(false).exactOptional(),
       /**

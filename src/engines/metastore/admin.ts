@@ -5,6 +5,7 @@ import type { Chain } from '../../core/native/chain.ts';
 import type { RegisterSet } from '../../core/registerSet.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
+import type { Voter } from './memberList/memberList.ts';
 import type { PrivateRestore } from './privateRestore.ts';
 
 /** An entry of a cluster's own member list. */
@@ -57,6 +58,8 @@ export interface MemberStatus extends MemberConfig {
 export interface UnreadData {
   readonly name: string;
   readonly problem: string;
+  /** Set for a voter that the configuration lacks. */
+  readonly isVoter?: true;
 }
 
 /** A ZooKeeper observer or an etcd learner. It has all data of the cluster, but no vote. */
@@ -150,6 +153,7 @@ export interface SurvivorCopy {
   readonly otherKeys: number;
   /** As the survivor's own member list names them. */
   readonly nonVoters?: readonly NonVoter[];
+  readonly voters?: readonly Voter[];
   /** etcd only, and only if it has keys of other applications. */
   readonly writes?: WriteHistory;
   /** A checksum for each of those keys. Absent if they cannot be distinguished from the registers. */

@@ -17,6 +17,7 @@ import { findDefect, isReplica, listClusters, type ServingCluster } from './newC
 import type { MemberData } from './newCluster/hostStates.ts';
 import { assertNotStillRunning } from './stillRunning.ts';
 import { type FoundSurvivor, isOwnedBy, readSurvivor } from './survivors.ts';
+import { type KnownMembers, listUnlistedVoters } from './unlistedMembers.ts';
 
 /** Everything that survives of a MetaStore. */
 export interface MetaStoreRemains<Contents> {
@@ -31,6 +32,8 @@ export interface MetaStoreRemains<Contents> {
   readonly caveats?: readonly string[];
   /** The data that a new cluster would go without, although it may be the newest. No member holds it. */
   readonly unread?: readonly UnreadData[];
+  /** The clusters that serve registers, although they cannot be kept and no other can. */
+  readonly unkept?: readonly ServingCluster[];
   /** By the name of the member. */
   readonly data: ReadonlyMap<string, MemberData>;
   /** The digests by which a host recognises that the operator has passed a copy of its data. */
@@ -52,6 +55,7 @@ export interface RemainsRequest {
   readonly given: readonly SurvivorSource[];
   /** The members whose data the operator has declared lost. It still counts as evidence. */
   readonly replace: readonly string[];
+  readonly known?: KnownMembers;
 }
 
 interface Context<Registers, Contents> extends RemainsRequest {
@@ -72,16 +76,20 @@ export async function inspectRemains<Registers extends Closable, Contents extend
   const candidate = filled ?? eligible[0] ?? [];
   const inventory = new Inventory(context);
   const isWhole = candidate.length === members.length;
+  // etcd lists a member as started only once it has joined this very cluster. Its disk then holds an earlier state of
+  // that cluster and no other data, even if the registers have been deleted since.
+  const hasJoined = (member: MemberStatus) => admin.kind === 'etcd' && isReplica(candidate, member);
+  const hasAllData = isWhole || members.every(hasJoined);
   await Promise.all([
     isWhole || inventory.inspectHosts(),
-    inventory.readIdleMembers(filled ?? (isWhole ? candidate : [])),
+    inventory.readIdleMembers(filled ?? (hasAllData ? candidate : [])),
   ]);
   for (const cluster of clusters) if (cluster !== candidate) await inventory.readCluster(cluster);
 
   // A cluster without registers has started empty. It may have the id of the lost cluster, so an old member
   // that returned would join it and overwrite or crash it. It is kept only if no old data can exist.
   const isHarmless = (member: MemberStatus) =>
-    candidate.includes(member) || replace.includes(member.name) || inventory.isEmpty(member);
+    hasAllData || candidate.includes(member) || replace.includes(member.name) || inventory.isEmpty(member);
   const isKept = filled !== undefined || (members.every(isHarmless) && inventory.choose() === undefined);
   if (!isKept) await Promise.all([inventory.inspectHosts(), inventory.readCluster(candidate)]);
   const serving = isKept ? candidate : [];
@@ -119,6 +127,13 @@ export async function inspectRemains<Registers extends Closable, Contents extend
             ...(await admin.checkRestore(chosen?.contents)),
             ...(chosen ? describeDifferences(survivors, chosen) : []),
           ],
+    unkept:
+      serving.length > 0
+        ? []
+        : await listFilled(
+            context,
+            clusters.filter((one) => !eligible.includes(one) && !one[0]?.lacksLogin),
+          ),
     unread: serving.length > 0 || admin.kind === 'file' ? [] : await listUnread(context, survivors, chosen),
     data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
@@ -127,7 +142,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
 
 /** A copy of a member without a vote may be outdated, so only the operator can say that nothing is left on it. */
 async function listUnread<Registers, Contents extends SurvivorCopy>(
-  { admin, given, members }: Context<Registers, Contents>,
+  { admin, rules, given, members, known }: Context<Registers, Contents>,
   survivors: readonly FoundSurvivor<Contents>[],
   chosen: FoundSurvivor<Contents> | undefined,
 ): Promise<UnreadData[]> {
@@ -147,19 +162,31 @@ async function listUnread<Registers, Contents extends SurvivorCopy>(
         `${admin.kind === 'etcd' ? '' : ', which it drops when it joins the new ensemble'}. ` +
         'To use that data, stop it, and pass a copy of its data directory with --data-dir.',
     }));
-  return [...copies, ...unconfigured];
+  // Data without registers is that of another cluster.
+  const lists = survivors.flatMap(({ contents }) =>
+    contents && rules.count(contents) > 0 ? [contents.voters ?? []] : [],
+  );
+  return [...copies, ...unconfigured, ...(known ? listUnlistedVoters(known, lists) : [])];
 }
 
 async function findFilled<Registers extends Closable, Contents>(
-  { admin, rules }: Context<Registers, Contents>,
+  context: Context<Registers, Contents>,
   clusters: readonly ServingCluster[],
 ): Promise<ServingCluster | undefined> {
+  const filled = await listFilled(context, clusters);
+  return filled.length > 1 ? await context.rules.chooseCluster(filled) : filled[0];
+}
+
+async function listFilled<Registers extends Closable, Contents>(
+  { admin, rules }: Context<Registers, Contents>,
+  clusters: readonly ServingCluster[],
+): Promise<ServingCluster[]> {
   const filled: ServingCluster[] = [];
   for (const cluster of clusters) {
     const registers = admin.registers(cluster);
     if (await rules.isFilled(registers).finally(() => registers.close())) filled.push(cluster);
   }
-  return filled.length > 1 ? await rules.chooseCluster(filled) : filled[0];
+  return filled;
 }
 
 /** A wrong key or a broken connection must fail the command, not lead to a recovery from nothing. */

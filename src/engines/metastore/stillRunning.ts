@@ -2,6 +2,8 @@ import { refusal } from '../../core/errors.ts';
 import { isMajority } from '../../core/placement/tolerance.ts';
 import { inflect, listed } from '../../core/text.ts';
 import type { MemberHost, MemberStatus } from './admin.ts';
+import { adviseNewPeerUrl } from './memberList/memberList.ts';
+import { findDefect, type ServingCluster } from './newCluster/clusters.ts';
 import type { MemberData } from './newCluster/hostStates.ts';
 
 export interface SeenFromHosts {
@@ -40,5 +42,25 @@ export function assertNotStillRunning({ members, hosts, data, writing }: SeenFro
       'Check from another machine. If the MetaStore works there, remove the cause, and run `vlog-dr assess`. ' +
       `Otherwise stop ${listed(names)}, and repeat the command.`,
     context: { members: names },
+  });
+}
+
+/** Refuses a plan that needs `--old-metastore-destroyed` while an old cluster visibly serves the registers. */
+export function assertNoneServes({
+  unkept: [cluster] = [],
+  members,
+}: Pick<SeenFromHosts, 'members'> & { readonly unkept?: readonly ServingCluster[] }): void {
+  const [member] = cluster ?? [];
+  if (cluster === undefined || member === undefined) return;
+  const names = listed(cluster.map(({ name }) => name));
+  const stop = `stop ${names}, and plan again. A new cluster is then built from its data.`;
+  const { memberId, peers, peerUrl, clientUrl } = member;
+  const isMisaddressed = member.listed !== undefined && memberId !== undefined && !peers.includes(peerUrl);
+  throw refusal('E_SERVER_ALIVE', {
+    message: `${names} still serves the registers, but other members cannot join, because ${findDefect(cluster, members.length)}.`,
+    hint: isMisaddressed
+      ? `${adviseNewPeerUrl({ memberId, clientUrl, peerUrl })}, and plan again. Otherwise ${stop}`
+      : `To replace it, ${stop}`,
+    context: { members: cluster.map(({ name }) => name) },
   });
 }

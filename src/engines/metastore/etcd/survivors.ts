@@ -17,6 +17,7 @@ import { replaceFile } from '../../../system/files.ts';
 import { readText } from '../../../system/input.ts';
 import type { NonVoter, SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
+import type { Voter } from '../memberList/memberList.ts';
 import { RejectedCopy } from '../privateProcess.ts';
 import type { EtcdCalls } from './cluster.ts';
 import type { Closable, Engine, EtcdAdminOptions } from './options.ts';
@@ -49,6 +50,9 @@ const originalSchema = z.object({
   isLearner: z.boolean().exactOptional(),
   /** etcd forgets the other members when it is started on a data directory by force. */
   learners: z.array(z.object({ name: z.string(), address: z.string() })).exactOptional(),
+  voters: z
+    .array(z.object({ name: z.string(), address: z.string(), clientUrl: z.string().exactOptional() }))
+    .exactOptional(),
 });
 const v2ListingSchema = z.object({ node: z.object({ nodes: z.array(z.object({ key: z.string() })) }) });
 
@@ -59,6 +63,7 @@ const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-lo
 interface Recorded {
   readonly version?: string | undefined;
   readonly learners?: readonly NonVoter[] | undefined;
+  readonly voters?: readonly Voter[] | undefined;
 }
 
 interface CopyOptions {
@@ -120,10 +125,10 @@ async function saveDirectory(
 ): Promise<string | undefined> {
   // etcd may be able to replace an unreadable database with a snapshot that the member had received.
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
-  const { version, learners }: Recorded = summary instanceof Error ? {} : summary;
+  const { version, learners, voters }: Recorded = summary instanceof Error ? {} : summary;
   const context = await options.chooseEtcd(version);
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveServer(context, clientUrl, dir, { version, learners }),
+    saveServer(context, clientUrl, dir, { version, learners, voters }),
   ).catch(async (error: unknown) => {
     if (!isLearnerPanic(error)) throw explainRejection(error, summary);
     await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
@@ -217,6 +222,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
     return {
       engine: 'etcd' as const,
       nonVoters: state.learners,
+      voters: state.voters,
       revision: String(revision),
       sound: problems.length === 0,
       otherKeys: all - ours,

@@ -3,7 +3,13 @@ import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { inflect, listed, listOf } from '../../../core/text.ts';
 import type { RecordedStore, StoreRecord } from '../../../repository/checks/storeRecord.ts';
-import { describeVoter, formatSettings, type MemberList, type Voter } from './memberList.ts';
+import {
+  adviseNewPeerUrl,
+  describeVoter,
+  formatSettings,
+  type MemberList,
+  type Voter,
+} from './memberList.ts';
 
 /** The pure part of the comparison of `metaStore` with the running store, and with the record of the last backup. */
 
@@ -11,7 +17,7 @@ import { describeVoter, formatSettings, type MemberList, type Voter } from './me
 const WATCH_FORMER_MS = 7 * DAY_MS;
 
 export function compareMembers(kind: string, list: MemberList): Difference[] {
-  const { unconfigured, unlocated, misdirected = [], settings } = list;
+  const { unconfigured, unlocated, misdirected = [], readdressed = [], settings } = list;
   const messages = listOf(
     unconfigured.length > 0 &&
       `${metaStoreTraits(kind).product} lists ${listed(unconfigured)}, but the configuration does not. ` +
@@ -19,6 +25,11 @@ export function compareMembers(kind: string, list: MemberList): Difference[] {
         (unlocated.length > 0
           ? 'Add every member to `metaStore`.'
           : `Unless you are moving a member, make \`metaStore\` agree with ${formatSettings(settings)}`),
+    ...readdressed.map(
+      (member) =>
+        `etcd has the peer URL ${member.listedUrl} for ${member.name}, but the configuration has ${member.peerUrl}. ` +
+        `${adviseNewPeerUrl(member)}. Otherwise correct its \`peerUrl\`.`,
+    ),
     ...misdirected.map(
       (name) => `The clientUrl of ${name} in \`metaStore.members\` does not lead to that member.`,
     ),

@@ -69,6 +69,8 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
   const unlocated: string[] = [];
   const unconfigured: string[] = [];
   const voters: MemberList['voters'][number][] = [];
+  const readdressed: NonNullable<MemberList['readdressed']>[number][] = [];
+  const isListed = ({ peerUrl }: MemberConfig) => listed.some(({ peerURLs }) => peerURLs.includes(peerUrl));
   for (const member of listed) {
     const name = chooseName(member, listed);
     const clientUrl = chooseClientUrl(member, etcd.endpoints, replies);
@@ -79,7 +81,12 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
     if (clientUrl === undefined || peerUrl === undefined) unlocated.push(label);
     else members.push({ name, clientUrl, peerUrl });
     const isConfigured = etcd.members?.some((one) => member.peerURLs.includes(one.peerUrl)) === true;
-    if (!isConfigured) unconfigured.push(label);
+    const moved = isConfigured
+      ? undefined
+      : etcd.members?.find((one) => one.clientUrl === clientUrl && !isListed(one));
+    if (moved !== undefined)
+      readdressed.push({ ...moved, memberId: member.ID, listedUrl: member.peerURLs.join(', ') });
+    else if (!isConfigured) unconfigured.push(label);
     // A member that has never started has no data.
     if (!member.isLearner && member.clientURLs.length > 0)
       voters.push({
@@ -91,7 +98,7 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
   }
   members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const [identity, addresses] = [replies[0]?.clusterId ?? '', members.map(({ clientUrl }) => clientUrl)];
-  return { settings: { members }, unlocated, unconfigured, identity, addresses, voters };
+  return { settings: { members }, unlocated, unconfigured, readdressed, identity, addresses, voters };
 }
 
 const COUNT_LOCALLY = {

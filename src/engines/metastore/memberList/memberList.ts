@@ -1,4 +1,5 @@
 import { stringify } from 'yaml';
+import { shellText } from '../../../core/commandLine.ts';
 
 /** A voting member, as a member list of etcd or ZooKeeper has it. */
 export interface Voter {
@@ -7,6 +8,15 @@ export interface Voter {
   /** An etcd member's peer URL, or a ZooKeeper server's host. */
   readonly address: string;
   readonly clientUrl?: string;
+}
+
+/** A configured etcd member that has another peer URL in etcd's own list. */
+interface Readdressed {
+  readonly name: string;
+  readonly memberId: string;
+  readonly clientUrl: string;
+  readonly peerUrl: string;
+  readonly listedUrl: string;
 }
 
 /** The members that a running etcd or ZooKeeper reports, compared with the configuration. */
@@ -19,6 +29,7 @@ export interface MemberList<Member = object> {
   readonly unconfigured: readonly string[];
   /** etcd: the configured members that are running, but not at their `clientUrl`. */
   readonly misdirected?: readonly string[];
+  readonly readdressed?: readonly Readdressed[];
   /** It differs between any two clusters that were set up separately. */
   readonly identity: string;
   /** The client addresses of the members in `settings`, as URLs. */
@@ -39,14 +50,36 @@ export interface AnonymousReply {
   readonly hasRegisters: boolean;
 }
 
+/** etcd keeps a member's first peer URL in its data, whatever the member's settings say later. */
+export function adviseNewPeerUrl({
+  memberId,
+  clientUrl,
+  peerUrl,
+}: Omit<Readdressed, 'name' | 'listedUrl'>): string {
+  const words = [
+    '--endpoints',
+    clientUrl,
+    'member',
+    'update',
+    BigInt(memberId).toString(16),
+    '--peer-urls',
+    peerUrl,
+  ];
+  return `If the member listens at ${peerUrl}, run \`etcdctl ${shellText(words)}\``;
+}
+
 export function describeVoter({ name, address }: Voter): string {
   return `${name.replace(/^member\./, '')} (${address})`;
 }
 
 /** Formats each setting as one line of YAML in backticks, which can be pasted at any indentation. */
 export function formatSettings(settings: MemberList['settings']): string {
-  const style = { collectionStyle: 'flow', flowCollectionPadding: false, lineWidth: 0 } as const;
   return Object.entries(settings)
-    .map(([key, value]) => `\`${key}: ${stringify(value, style).trim()}\``)
+    .map(([key, value]) => formatYaml(value, `${key}: `))
     .join(' and ');
+}
+
+export function formatYaml(value: unknown, key = ''): string {
+  const style = { collectionStyle: 'flow', flowCollectionPadding: false, lineWidth: 0 } as const;
+  return `\`${key}${stringify(value, style).trim()}\``;
 }

@@ -34,6 +34,8 @@ function adviseOnRisks(
       ? `if ${copy.name} has the data of ${name}, set the original aside: ` +
         `\`${new NextCommand(command.verb, [...command.args, '--set-aside', name])}\``
       : undefined;
+  if (other?.isVoter)
+    return `add the members that still exist to the configuration, as described above, and plan again: \`${command}\``;
   if (other !== undefined)
     return (
       confirmCopy(other.name) ?? `pass a readable copy of ${other.name}, as described above, and plan again.`

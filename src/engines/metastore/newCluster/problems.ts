@@ -11,8 +11,8 @@ export function describeHostProblems(made: NewMetaStore): string[] {
   return listOf(
     askForData(made),
     ...unread.map(
-      ({ name, problem }) =>
-        `${problem} To continue without the original, add \`${shellText(['--set-aside', name])}\`.`,
+      ({ name, problem, isVoter }) =>
+        `${problem} To continue without ${isVoter ? 'it' : 'the original'}, add \`${shellText(['--set-aside', name])}\`.`,
     ),
     ...hostStates.map((host) => describeRisk(made, host)),
     ...hostStates.map((host) => describeUnchanged(made, host)),

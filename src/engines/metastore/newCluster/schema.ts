@@ -102,7 +102,11 @@ export const placementShape = {
   /** The members that are wanted, but that only a later run can add. */
   postponed: z.array(z.string()).exactOptional(),
   /** Data that may exist nowhere else, and that belongs to no configured member. `problem` is a sentence. */
-  unread: z.array(z.strictObject({ name: z.string(), problem: z.string() })).exactOptional(),
+  unread: z
+    .array(
+      z.strictObject({ name: z.string(), problem: z.string(), isVoter: z.literal(true).exactOptional() }),
+    )
+    .exactOptional(),
   /** The members and copies that `--replace` and `--set-aside` name. */
   replace: z.array(z.string()).exactOptional(),
   setAside: z.array(z.string()).exactOptional(),

@@ -4,6 +4,8 @@ import type { ZooKeeperSession } from '../../../log/zookeeper/session.ts';
 import { readText } from '../../../system/input.ts';
 import type { NonVoter } from '../admin.ts';
 import type { ReadFile } from '../hosts/product.ts';
+import type { Voter } from '../memberList/memberList.ts';
+import { parseVoters } from '../memberList/zookeeper.ts';
 import { withSession } from './survivors.ts';
 
 /** An observer has all data of the ensemble, but no vote. The configuration of vlog-dr does not list it. */
@@ -32,10 +34,13 @@ export function toNonVoter({ myid, host }: Observer): NonVoter {
   return { name: `server.${myid}`, address: host };
 }
 
-/** Reads the observers from the ensemble's own record of its members, which a copy of its data has too. */
-export async function readRecordedObservers(options: ZooKeeperMetaStoreOptions): Promise<NonVoter[]> {
+/** Reads the ensemble's own record of its members, which a copy of its data has too. */
+export async function readRecordedMembers(
+  options: ZooKeeperMetaStoreOptions,
+): Promise<{ readonly nonVoters: NonVoter[]; readonly voters: Voter[] }> {
   const read = (session: ZooKeeperSession) =>
     ignorePortError(() => session.get('/zookeeper/config'), 'denied');
   const text = Buffer.from((await withSession(options, read, ''))?.data ?? []).toString();
-  return (await readObservers(text, async () => undefined)).map(toNonVoter);
+  const observers = await readObservers(text, async () => undefined);
+  return { nonVoters: observers.map(toNonVoter), voters: parseVoters(text) };
 }

@@ -49,7 +49,7 @@ import {
 import { createEnsemble, verifySeed, type WithServer } from './newEnsemble.ts';
 import type { ObservedMember } from './observeMember.ts';
 import { assertNoHiddenQuorum, observeMember } from './observeMember.ts';
-import { readLocalFile, readObservers, readRecordedObservers, toNonVoter } from './observers.ts';
+import { readLocalFile, readObservers, readRecordedMembers, toNonVoter } from './observers.ts';
 import type { DigestAlgorithm } from './privateServer.ts';
 import { DIGEST_ALGORITHMS, withPrivateServer } from './privateServer.ts';
 import { checkZooKeeper } from './server.ts';
@@ -200,7 +200,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
         const contents = {
           ...(await readContents(options, zxid)),
           checksums: await readChecksums(options),
-          nonVoters: await readRecordedObservers(options),
+          ...(await readRecordedMembers(options)),
         };
         const problems = listOf(
           source.origin === 'snapshot' && WITHOUT_LOG,

@@ -69,6 +69,7 @@ export async function checkHealth(
       id: member?.name || answer.endpoint || (learnerId ?? ''),
       ...rest,
       ...(isStray && { isMember: false }),
+      ...(answer.state === 'unreachable' && member?.clientURLs.length && { hasJoined: true }),
       ...(learnerId !== undefined && { isVoter: false, learnerId }),
       ...(differsFrom && { differsFrom }),
       detail: [

@@ -22,9 +22,14 @@ export const REFILL_EFFECT =
   'Other applications start without their data, and their clients must restart. If you have a copy of the old ' +
   'data, pass it to force-new-cluster with --snapshot or --data-dir instead.';
 
-/** Warns against filling a MetaStore without registers while one of its members may still have the old data. */
+/**
+ * Warns against filling a MetaStore without registers while one of its members may still have the old data. A member that has
+ * joined the answering ones has only their data, so the registers were deleted from all of them.
+ */
 export function describeAbsentMembers({ members }: Members): string | undefined {
-  const absent = members.filter(({ state }) => state === 'unreachable').map(({ id }) => id);
+  const absent = members
+    .filter(({ state, hasJoined }) => state === 'unreachable' && !hasJoined)
+    .map(({ id }) => id);
   if (absent.length === 0) return undefined;
   return (
     `The members that answer hold no register, so they have probably started empty. ${listed(absent)} may still ` +

@@ -2,8 +2,10 @@ import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { z } from 'zod';
 import { tryDecodeJson } from '../../../../core/codec/chain.ts';
+import { omitUndefined } from '../../../../core/compare.ts';
 import { toArray } from '../../../../system/concurrency.ts';
 import type { NonVoter, SurvivorCopy, WriteHistory } from '../../admin.ts';
+import type { Voter } from '../../memberList/memberList.ts';
 import { BoltFile, damagedSnapshot } from './boltFile.ts';
 
 /**
@@ -18,6 +20,7 @@ export interface DatabaseSummary {
   readonly requiresLogin: boolean;
   readonly leases: number;
   readonly learners: readonly NonVoter[];
+  readonly voters: readonly Voter[];
 }
 
 export function databaseFile(dataDir: string): string {
@@ -30,22 +33,34 @@ export function summarizeDatabase(path: string): Promise<DatabaseSummary> {
     version: (await file.get('cluster', 'clusterVersion'))?.bytes.toString(),
     requiresLogin: await requiresLogin(file),
     leases: (await toArray(file.entries('lease'))).length,
-    learners: await readLearners(file),
+    ...(await readMembers(file)),
   }));
 }
 
-/** A learner that has never started has no name. */
-const learnerSchema = z.object({
+/** A member that was added, but has never started, has no name. */
+const memberSchema = z.object({
   name: z.string().min(1),
   peerURLs: z.array(z.string()),
-  isLearner: z.literal(true),
+  clientURLs: z.array(z.string()).default([]),
+  isLearner: z.boolean().default(false),
 });
 
-async function readLearners(file: BoltFile): Promise<NonVoter[]> {
-  return (await toArray(file.entries('members'))).flatMap(({ value }) => {
-    const learner = tryDecodeJson(learnerSchema, value.bytes.toString());
-    return learner ? { name: `learner.${learner.name}`, address: learner.peerURLs[0] ?? '' } : [];
-  });
+async function readMembers(file: BoltFile): Promise<Pick<DatabaseSummary, 'learners' | 'voters'>> {
+  const members = (await toArray(file.entries('members'))).flatMap(
+    ({ value }) => tryDecodeJson(memberSchema, value.bytes.toString()) ?? [],
+  );
+  return {
+    learners: members
+      .filter(({ isLearner }) => isLearner)
+      .map(({ name, peerURLs: [address = ''] }) => ({ name: `learner.${name}`, address })),
+    voters: members
+      .filter(({ isLearner }) => !isLearner)
+      .map(({ name, peerURLs: [address = ''], clientURLs: [clientUrl] }) => ({
+        name: `member.${name}`,
+        address,
+        ...omitUndefined({ clientUrl }),
+      })),
+  };
 }
 
 async function requiresLogin(file: BoltFile): Promise<boolean> {

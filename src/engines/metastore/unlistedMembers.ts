@@ -1,0 +1,55 @@
+import type { AnyConfig } from '../../config/config.ts';
+import { inflect, listed } from '../../core/text.ts';
+import type { StoreRecord } from '../../repository/checks/storeRecord.ts';
+import type { UnreadData } from './admin.ts';
+import { listUnconfigured } from './memberList/configured.ts';
+import { describeVoter, formatYaml, type Voter } from './memberList/memberList.ts';
+
+/** The voters of a lost MetaStore that the configuration lacks. Any of them may have survived with the latest data. */
+
+/** What a recovery compares the surviving member lists with. */
+export interface KnownMembers {
+  readonly metaStore: AnyConfig['metaStore'];
+  /** The store at the last backup. */
+  readonly record: StoreRecord | undefined;
+}
+
+/**
+ * `lists` are the member lists in the surviving data. A voter that the configuration has listed before is left out,
+ * because the operator has removed it knowingly, as when its replacement has another address.
+ */
+export function listUnlistedVoters(
+  { metaStore, record }: KnownMembers,
+  lists: readonly (readonly Voter[])[],
+): UnreadData[] {
+  const recorded = record?.kind === metaStore.kind ? record.voters : [];
+  const isKnown = ({ name, address }: Voter): boolean =>
+    recorded.some((one) => one.wasConfigured && one.name === name && one.address === address);
+  // The only voter of a surviving list is the survivor itself.
+  const unlisted = [...lists.filter(({ length }) => length > 1), recorded]
+    .flatMap((voters) => listUnconfigured<Voter>(metaStore, voters))
+    .filter((voter) => !isKnown(voter));
+  return [...new Map(unlisted.map((voter) => [voter.name, voter])).values()].map((voter) => ({
+    name: voter.name,
+    isVoter: true,
+    problem:
+      `The old MetaStore also had the member ${describeVoter(voter)}, which the configuration lacks. ` +
+      `It may have the latest data. If its host still exists, ${describeEntry(voter)}.`,
+  }));
+}
+
+function describeEntry({ name, address, clientUrl = 'CLIENT_URL' }: Voter): string {
+  if (name.startsWith('server.')) return 'add it to `metaStore.url` and `metaStore.members`';
+  const entry = { name: name.replace(/^member\./, ''), clientUrl, peerUrl: address };
+  return `add ${formatYaml(entry)} to \`metaStore.members\``;
+}
+
+/** For the result of a recovery that has gone without these members. */
+export function describeUnlistedLeft(unread: readonly UnreadData[] = []): string | undefined {
+  const names = unread.filter(({ isVoter }) => isVoter).map(({ name }) => name.replace(/^member\./, ''));
+  if (names.length === 0) return undefined;
+  return (
+    `Still to do: stop ${listed(names)} for good, also after a reboot, and remove ${inflect(names.length, 'its address', 'their addresses')} ` +
+    'from every client. A client could otherwise read the old data there.'
+  );
+}
