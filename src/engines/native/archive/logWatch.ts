@@ -10,8 +10,8 @@ import type { Moment } from '../../../repository/native/moments/moment.ts';
 import { loggedIds } from '../../../repository/native/snapshots/read.ts';
 import { isRecreated, sharesLoglet } from '../backup/recreatedLog.ts';
 import type { DataBackup } from '../cluster.ts';
+import { eachLog } from '../manyLogs.ts';
 import { observe } from '../observe/observe.ts';
-import { mapLimit } from '../observe/observePoint.ts';
 import { assertCurrent } from '../registers/currentRegister.ts';
 import { prepareRestoredBackup } from '../restore/recordRestore.ts';
 import { ArchivedLog } from './archivedLog.ts';
@@ -71,7 +71,7 @@ export class LogWatch {
     if (marks.size === 0 || [...marks.keys()].some((logId) => !this.logs.has(logId)))
       await this.#awaitRestore();
     const moved = [...marks].filter(([logId, mark]) => mark !== this.#marks.get(logId));
-    await mapLimit(moved, async ([logId, mark]) => {
+    await eachLog(moved, async ([logId, mark]) => {
       this.#marks.delete(logId);
       if (await this.#readRegister(logId)) this.#marks.set(logId, mark);
     });

@@ -33,10 +33,13 @@ export async function recordMoment(
   const clock = steadyClock(cluster.clock);
   // Waiting does not help a log whose backup has just failed, so the other logs get their moment at once.
   const patienceMs = saved.every(({ outcome }) => outcome === 'done') ? PATIENCE_MS : 0;
-  const [newest] = newestFirst(await listRecentPeriods(archive));
-  const intact = archive.withRepository(await withoutKnownDamage(archive.repository, archive.clusterId));
+  const [periods, intact] = await Promise.all([
+    listRecentPeriods(archive),
+    withoutKnownDamage(archive.repository, archive.clusterId),
+  ]);
+  const [newest] = newestFirst(periods);
   const archiver = new Archiver(
-    { cluster, archive: intact, writtenBy },
+    { cluster, archive: archive.withRepository(intact), writtenBy },
     // A single backup must not hide that a follower has died.
     { incompleteAfterMs: patienceMs, isSingle: !newest?.isFollowed, saved },
   );
