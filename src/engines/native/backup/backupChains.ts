@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { DrError, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { type Chain, type RegisterState, registerState } from '../../../core/native/chain.ts';
-import { describeRef } from '../../../repository/native/snapshots/read.ts';
+import { describeRef, type SnapshotItem } from '../../../repository/native/snapshots/read.ts';
 import type { BackedUpCluster } from '../cluster.ts';
 import { eachLog } from '../manyLogs.ts';
 import { ownRepository, toRequirement } from '../observe/ownRepository.ts';
@@ -45,9 +45,12 @@ interface BackupOptions {
 export async function backupNow(deps: BackedUpCluster, options: BackupOptions = {}): Promise<ChainsBackup> {
   const { snapshots } = deps;
   const asked = options.logs;
-  const chains = await readRegisters(deps, asked ?? (await knownLogs(deps)), asked !== undefined);
-  const repositoryId = await ownRepository(snapshots, chains.flatMap(toRequirement));
-  const logs = await eachLog(chains, (chain) => backupLog(deps, chain));
+  const found = await readRegisters(deps, asked ?? (await knownLogs(deps)), asked !== undefined);
+  const repositoryId = await ownRepository(
+    snapshots,
+    found.flatMap(({ chain }) => toRequirement(chain)),
+  );
+  const logs = await eachLog(found, (log) => backupLog(deps, log));
   return {
     ok: logs.every(({ outcome }) => outcome !== 'refused'),
     repository: snapshots.repository.url,
@@ -63,19 +66,25 @@ async function knownLogs({ metaStore, snapshots }: BackedUpCluster): Promise<Log
   return [...known].sort();
 }
 
+/** A register, and the newest snapshot of its log, which was read after it. */
+interface FoundLog {
+  readonly chain: Chain;
+  readonly newest: SnapshotItem | undefined;
+}
+
 async function readRegisters(
   deps: BackedUpCluster,
   logs: readonly LogId[],
   isAsked: boolean,
-): Promise<Chain[]> {
-  const chains: Chain[] = [];
+): Promise<FoundLog[]> {
+  const registered: FoundLog[] = [];
   const lost: string[] = [];
   const found = await eachLog(logs, async (logId) => {
     const chain = await deps.metaStore.get(logId);
     return { logId, chain, newest: await deps.snapshots.newest(logId) };
   });
   for (const { logId, chain, newest } of found) {
-    if (chain !== undefined) chains.push(chain);
+    if (chain !== undefined) registered.push({ chain, newest });
     if (chain === undefined && newest === undefined && isAsked)
       throw new DrError('E_UNKNOWN_LOG', {
         message: `Log ${logId} does not exist in the MetaStore or in the repository.`,
@@ -94,7 +103,7 @@ async function readRegisters(
         `${lost.join(' ')} Nothing was written; the snapshots are untouched.`,
       context: { logs: lost },
     });
-  return chains;
+  return registered;
 }
 
 function describeLoss(state: RegisterState, newest: string, chain: Chain | undefined): string | undefined {
@@ -105,19 +114,22 @@ function describeLoss(state: RegisterState, newest: string, chain: Chain | undef
 }
 
 /** A problem with one log does not prevent the backup of the others. */
-async function backupLog(deps: BackedUpCluster, chain: Chain): Promise<ChainsBackup['logs'][number]> {
+async function backupLog(
+  deps: BackedUpCluster,
+  { chain, newest }: FoundLog,
+): Promise<ChainsBackup['logs'][number]> {
   const { logId, version } = chain;
+  const saved = newest && 'document' in newest ? newest.document : undefined;
   try {
-    const newest = await newestChain(deps, logId);
-    if (registerState(chain, newest) === 'diverged')
+    if (registerState(chain, saved?.chain) === 'diverged')
       throw new DrError('E_CONTRADICTION', { message: await saveBeside(deps.snapshots, chain) });
     const past = new PastVersions({
       above: chain,
-      below: async () => newest,
+      below: async () => saved?.chain,
       history: versionsInHistory(deps, chain),
       logServers: deps.logServers ?? new Map(),
     });
-    const options = { lower: past.at, fillGaps: true };
+    const options = { lower: past.at, fillGaps: true, newest };
     const { outcome, added, gaps } = await deps.snapshots.ensureSnapshot(chain, options);
     const isWritten = outcome === 'written';
     return { logId, version, outcome: isWritten ? 'written' : 'there', added: [...added], gaps: [...gaps] };
@@ -126,9 +138,4 @@ async function backupLog(deps: BackedUpCluster, chain: Chain): Promise<ChainsBac
     const problem = { code: error.code, message: error.message };
     return { logId, version, outcome: 'refused', added: [], gaps: [], problem };
   }
-}
-
-async function newestChain({ snapshots }: BackedUpCluster, logId: LogId): Promise<Chain | undefined> {
-  const newest = await snapshots.newest(logId);
-  return newest !== undefined && 'document' in newest ? newest.document.chain : undefined;
 }

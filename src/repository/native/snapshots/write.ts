@@ -56,6 +56,8 @@ export interface EnsureOptions {
    * and the write itself reveals an existing document. Use this only if create-if-absent is reliable.
    */
   readonly after?: SnapshotDocument | undefined;
+  /** A document that the caller has just read. If it is at this version's key, it is not read again. */
+  readonly newest?: Found | undefined;
   /** Whether to read the snapshot back and check its digests. Defaults to true. */
   readonly readBack?: boolean;
 }
@@ -82,12 +84,13 @@ export async function ensureSnapshot(
 ): Promise<Ensured> {
   assertOurs(writer, chain);
   const ref = refOf(chain, chain.version);
-  const { after } = options;
+  const { after, newest } = options;
   if (after?.version === chain.version - 1 && sameGeneration(after.generation, chain.generation))
     return { ref, added: [], gaps: [], ...(await addSnapshot(writer, chain, { previous: after, options })) };
+  const isRead = newest?.ref.version === ref.version && sameGeneration(newest.ref.generation, ref.generation);
   const [there, before] = await Promise.all([
-    findDocument(writer, ref),
-    findBefore(writer, chain),
+    isRead ? newest : findDocument(writer, ref),
+    isRead ? undefined : findBefore(writer, chain),
     options.guard?.(),
   ]);
   if (there !== undefined) {
