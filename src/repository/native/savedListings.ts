@@ -26,7 +26,11 @@ export function withSavedListings(repository: Repository): Repository {
 }
 
 /** Concurrent callers share one request. */
-function once<T>(saved: Map<string, Promise<T>>, name: string, request: () => Promise<T>): Promise<T> {
+export function once<Name, T>(
+  saved: Map<Name, Promise<T>>,
+  name: Name,
+  request: () => Promise<T>,
+): Promise<T> {
   const result =
     saved.get(name) ??
     request().catch((error: unknown) => {

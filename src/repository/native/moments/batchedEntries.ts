@@ -6,6 +6,7 @@ import { isInRange } from '../../keyRange.ts';
 import type { Repository } from '../../repository.ts';
 import { listInParts } from '../catalogue/listData.ts';
 import { LogArchive } from '../data/logArchive.ts';
+import { once } from '../savedListings.ts';
 import { type ArchiveLocation, listRecentPeriods, readPeriod } from './periods.ts';
 import { storeRuns } from './runs.ts';
 
@@ -56,28 +57,34 @@ export function withSharedBatches(repository: Repository): Repository {
   });
 }
 
-/** Like `viewWithBatches`, but lists the data of each log only once, unless a read shows that an object has gone since. */
-export async function viewForRestore(location: ArchiveLocation, intact?: Repository): Promise<LogArchive> {
-  const view = await viewWithBatches(location, undefined, intact);
-  const { repository } = view;
-  const listings = new Map<string | undefined, readonly string[]>();
+/**
+ * Like `viewWithBatches`, but lists the data of each log only once, unless a read shows that an object has gone since.
+ * `hideDamage` returns a view without the objects that batches should replace.
+ */
+export async function viewForRestore(
+  location: ArchiveLocation,
+  hideDamage: (repository: Repository) => Repository,
+): Promise<LogArchive> {
+  const { repository, clusterId } = location;
+  const listings = new Map<string | undefined, Promise<readonly string[]>>();
   const toLogPrefix = (key: string): string | undefined => /^clusters\/[^/]+\/data\/[^/]+\//.exec(key)?.[0];
-  return view.withRepository(
-    withMethods(repository, {
-      get: async (key) => {
-        const bytes = await repository.get(key);
-        if (bytes === undefined) listings.delete(toLogPrefix(key));
-        return bytes;
-      },
-      async *list(prefix, range) {
-        const log = toLogPrefix(prefix);
-        if (log === undefined) return yield* repository.list(prefix, range);
-        const keys = listings.get(log) ?? (await listInParts(view, log));
-        listings.set(log, keys);
-        yield* keys.filter((key) => key.startsWith(prefix) && isInRange(key, range));
-      },
-    }),
-  );
+  const saved = withMethods(repository, {
+    get: async (key) => {
+      const bytes = await repository.get(key);
+      if (bytes !== undefined) return bytes;
+      // A compaction may have moved the batch's entries into objects that the saved listings lack.
+      if (key.endsWith('.batch')) listings.clear();
+      else listings.delete(toLogPrefix(key));
+      return undefined;
+    },
+    async *list(prefix, range) {
+      const log = toLogPrefix(prefix);
+      if (log === undefined) return yield* repository.list(prefix, range);
+      const keys = await once(listings, log, () => listInParts(location, log));
+      yield* keys.filter((key) => key.startsWith(prefix) && isInRange(key, range));
+    },
+  });
+  return await viewWithBatches({ repository: saved, clusterId }, undefined, hideDamage(saved));
 }
 
 function withScratch(repository: Repository, scratch: Map<string, Uint8Array>): Repository {

@@ -26,7 +26,10 @@ export function toNativeCut(
  */
 export async function openResolver(repository: Repository, { id, cluster }: NativeCut): Promise<Resolver> {
   const damage = await ignorePortError(() => KnownDamage.read(repository, cluster.id));
-  const view = await viewForRestore({ repository, clusterId: cluster.id }, damage?.intact);
+  const view = await viewForRestore(
+    { repository, clusterId: cluster.id },
+    (all) => damage?.hideIn(all) ?? all,
+  );
   return new Resolver(view, { cutId: id });
 }
 
