@@ -9,12 +9,12 @@ import type { ClusterId, LogId, ServerId } from '../../../core/ids.ts';
 import { descriptorDigest } from '../../../core/native/descriptor.ts';
 import type { DamagedRecord, LogletState, LogTrim, ServerStatus } from '../../../core/native/logletState.ts';
 import type { InventoryItem, LogServer } from '../../../log/logServer.ts';
-import type { SnapshotDocument } from '../../../repository/native/snapshots/format.ts';
+import type { SnapshotDocument, SnapshotRef } from '../../../repository/native/snapshots/format.ts';
 import { describeRef } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
 import type { RepositoryGuarantees } from '../../../repository/repository.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
-import { TaskPool } from '../../../system/concurrency.ts';
+import { TaskPool, together } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 import { LOGS_AT_A_TIME } from '../manyLogs.ts';
 
@@ -112,16 +112,18 @@ export async function readRepository({ snapshots }: Cluster, only?: LogId): Prom
     numbersTaken = await snapshots.claimedNumbers();
     const pool = new TaskPool(LOGS_AT_A_TIME);
     let count = 0;
-    for await (const logId of snapshots.listLogs()) {
+    for await (const [logId, listed] of snapshots.listDocuments()) {
       const place = count++;
       await pool.begin(async () => {
-        found[place] = await newestSound(snapshots, logId);
+        found[place] = await newestSound(snapshots, logId, listed);
       });
     }
     await pool.end();
     const { chains, rejected } = read();
-    const repositoryId = await snapshots.repositoryId();
-    const greatestClaim = await snapshots.greatestClaim(numbersTaken);
+    const [repositoryId, greatestClaim] = await together([
+      snapshots.repositoryId(),
+      snapshots.greatestClaim(numbersTaken),
+    ]);
     const evidence = repositoryId && {
       repositoryId,
       canFence: !isPortError(probe) && holdsFence(probe) && rejected.length === 0,
@@ -172,14 +174,19 @@ function holdsFence({ createIfAbsent, readAfterWrite, listAfterWrite }: Reposito
 /**
  * Returns the newest intact snapshot as evidence. If the newest snapshot is damaged, that is reported too.
  */
-async function newestSound(snapshots: Snapshots, logId: LogId): Promise<ReadChains> {
+async function newestSound(
+  snapshots: Snapshots,
+  logId: LogId,
+  listed?: readonly SnapshotRef[],
+): Promise<ReadChains> {
   const rejected: RejectedEvidence[] = [];
-  for await (const item of snapshots.newestFirst(logId)) {
+  for await (const item of snapshots.newestFirst(logId, listed)) {
     if ('document' in item) return { chains: [toEvidence(item.document)], rejected };
     if (rejected.length === 0)
       rejected.push({ source: 'snapshot', name: describeRef(item.ref), problem: item.problem });
   }
-  return { chains: [], rejected };
+  // A prune may have deleted all listed snapshots, after a newer one was written.
+  return listed === undefined ? { chains: [], rejected } : await newestSound(snapshots, logId);
 }
 
 export function toEvidence({ version, chain, takenAt }: SnapshotDocument): ChainEvidence {

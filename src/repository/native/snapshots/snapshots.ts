@@ -84,8 +84,9 @@ export class Snapshots {
     return newestSnapshot(this.#writer, logId);
   }
 
-  async *newestFirst(logId: LogId): AsyncIterable<SnapshotItem> {
-    yield* newestFirst(this.#writer, await documentRefs(this.#writer, logId));
+  /** `listed` saves a request if the caller has the log's entry of `listDocuments`. */
+  async *newestFirst(logId: LogId, listed?: readonly SnapshotRef[]): AsyncIterable<SnapshotItem> {
+    yield* newestFirst(this.#writer, listed ?? (await documentRefs(this.#writer, logId)));
   }
 
   /** Lists the snapshots of a log, oldest first. A damaged snapshot is returned as `{ref, problem}`. */
