@@ -15,10 +15,12 @@ import { RestoredSite } from '../../../support/restoredSite.ts';
 
 const SECOND = logId('2');
 
-async function interruptRestore(method, options) {
+async function interruptRestore(method, options, { hasSecondLog = true } = {}) {
   const site = await RestoredSite.start();
-  await site.log(SECOND).create({ clusterId: CLUSTER_ID });
-  await site.log(SECOND).append(payloads('x'));
+  if (hasSecondLog) {
+    await site.log(SECOND).create({ clusterId: CLUSTER_ID });
+    await site.log(SECOND).append(payloads('x'));
+  }
   await site.archive('a');
   await site.compact();
   await site.archive('b');
@@ -198,7 +200,8 @@ test('a restore reports no success if an unproven rebuild has opened its logs wi
 });
 
 test('a restore fails if a log was continued before the end of its entries', async () => {
-  const site = await interruptRestore('repair', { after: 7 });
+  // With a second log, the order of the copies would decide which of them are complete.
+  const site = await interruptRestore('repair', { after: 4 }, { hasSecondLog: false });
   const { logServers, metaStore } = site.open().cluster;
   const inventory = await toArray(logServers.get('s1').inventory({ logId: LOG }));
   const { descriptor } = inventory.find(({ item }) => item === 'loglet').state;
