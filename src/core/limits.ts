@@ -54,6 +54,10 @@ export const INPUT_LIMITS = {
   replyBytes: 384 * MIB,
   /** The replies to a batch of MetaStore calls hold up to 500 chains, which are parsed one at a time. */
   batchReplyBytes: 2048 * MIB,
+  /** A reply of Kubernetes or an object store, except a download. A page of 5,000 Azure blobs has at most 10 MiB. */
+  serviceReplyBytes: 32 * MIB,
+  /** A reply holds at least one whole batch of events, and a broker accepts requests of 100 MiB by default. */
+  kafkaReplyBytes: 128 * MIB,
   /** A message of Restate's gRPC services. */
   messageBytes: 256 * MIB,
   /** The output of a hook, or of a command on a server's host. */
@@ -91,6 +95,11 @@ export function assertInflatable(bytes: number): void {
 
 export function tooDeep(levels: number): OverLimit {
   return new OverLimit(`It is nested more than ${levels} levels deep.`);
+}
+
+/** Returns the sentence of an `OverLimit` as a clause, for the detail of a `PortError`. */
+export function toClause({ message }: OverLimit): string {
+  return message.charAt(0).toLowerCase() + message.slice(1, -1);
 }
 
 /** Returns the sentence of an `OverLimit` after a space, for the end of a message, and otherwise nothing. */

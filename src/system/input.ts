@@ -32,6 +32,15 @@ export async function readReplyText(body: AsyncIterable<unknown>): Promise<strin
   return Buffer.concat(chunks).toString();
 }
 
+/** Reads a reply of Kubernetes or an object store in place of its SDK, which would accept any size. */
+export async function readServiceReply(
+  body: AsyncIterable<unknown>,
+  onChunk = (): void => {},
+): Promise<Buffer> {
+  const bounds = { limit: INPUT_LIMITS.serviceReplyBytes, subject: 'The reply', onChunk };
+  return Buffer.concat(await collectChunks(body, bounds));
+}
+
 /** A pipe, a device and a file in /proc have no size, and are read in chunks until they end. */
 const CHUNK_BYTES = 64 * 1024;
 /** One read takes less than 2 GiB. */

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import type { Pipeline, PipelinePolicy } from '@azure/core-rest-pipeline';
 import type { TokenCredential } from '@azure/identity';
 import {
   type BlobRequestConditions,
@@ -10,6 +11,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
+import { readServiceReply } from '../../system/input.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
 import { followTokens } from '../../system/pages.ts';
 import { findExemption } from '../../system/proxy.ts';
@@ -39,21 +41,35 @@ const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
 export async function openAzureRepository(url: string, options: BucketOptions = {}): Promise<Repository> {
   const address = parseBucketAddress('az', url);
   const { service, authenticate = async () => {} } = await connect(address.url, options);
-  if (findExemption(service.url) !== undefined) bypassProxy(service);
+  const pipeline = findPipeline(service);
+  // The SDK applies the proxy variables itself, but also to loopback, and it understands only some forms of
+  // NO_PROXY. It has no option that turns this off.
+  if (findExemption(service.url) !== undefined) pipeline.removePolicy({ name: 'proxyPolicy' });
+  pipeline.addPolicy(LIMIT_REPLIES, { afterPhase: 'Sign' });
   const client = new AzureClient(service.getContainerClient(address.bucket), authenticate);
   return new BucketRepository(client, address, options);
 }
 
-/**
- * The SDK applies the proxy variables itself, but also to loopback, and it understands only some forms of
- * NO_PROXY. It has no option that turns this off. All clients that derive from the service share its pipeline.
- */
-function bypassProxy(service: BlobServiceClient): void {
-  const { storageClientContext } = service as unknown as {
-    storageClientContext: { pipeline: { removePolicy(policy: { name: string }): unknown } };
-  };
-  storageClientContext.pipeline.removePolicy({ name: 'proxyPolicy' });
+/** All clients that derive from the service share its pipeline. */
+function findPipeline(service: BlobServiceClient): Pipeline {
+  return (service as unknown as { storageClientContext: { pipeline: Pipeline } }).storageClientContext
+    .pipeline;
 }
+
+/** Asks for every reply as a stream, and reads those that the SDK would have read whole. */
+const LIMIT_REPLIES: PipelinePolicy = {
+  name: 'limitReplies',
+  async sendRequest(request, next) {
+    const streamResponseStatusCodes = new Set([Number.POSITIVE_INFINITY]);
+    // The SDK's own report of progress would keep a broken connection from ending the stream.
+    const { onDownloadProgress, ...plain } = request;
+    const response = { ...(await next({ ...plain, streamResponseStatusCodes })), request };
+    const { readableStreamBody: body, ...head } = response;
+    if (body === undefined || request.streamResponseStatusCodes?.has(head.status)) return response;
+    const bytes = await readServiceReply(body, () => onDownloadProgress?.({ loadedBytes: 0 }));
+    return { ...head, bodyAsText: bytes.toString() };
+  },
+};
 
 /** Accepts the variable names of both the Azure CLI and Restate, so that one environment serves all three. */
 async function connect(

@@ -1,4 +1,5 @@
 import { isPortError, messageOf, NoCredentials, PortError } from '../../core/errors.ts';
+import { OverLimit, toClause } from '../../core/limits.ts';
 import { OPEN_FILES } from '../../system/budget.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { systemClock, systemRandom } from '../../system/machine.ts';
@@ -97,6 +98,11 @@ export class Requester {
     };
     const explain = async (error: unknown): Promise<FailedAttempt> => {
       if (isPortError(error)) return { failure: error, mayPass: false };
+      if (error instanceof OverLimit) {
+        const details = { subject, message: toClause(error), isTransient: false };
+        const failure = new PortError(access === 'write' ? 'outcomeUnknown' : 'unavailable', details);
+        return { failure, mayPass: false };
+      }
       const isTimeout = error instanceof TimedOut;
       if (isTimeout && !this.#hasAnswered) this.#silentUntil = systemClock.now() + SILENCE_MS;
       // The SDK's error is not kept as the cause, because it holds the request with its credentials.

@@ -1,5 +1,5 @@
-import { createReadStream } from 'node:fs';
-import { dirname } from 'node:path';
+import { createReadStream, existsSync } from 'node:fs';
+import { delimiter, dirname, join } from 'node:path';
 import { type Duplex, PassThrough, type Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type {
@@ -19,6 +19,7 @@ import { readSecretFile } from '../../../system/input.ts';
 import { checkPages, followTokens } from '../../../system/pages.ts';
 import type { Streams } from '../driver.ts';
 import { COMMAND_TIMEOUT_MS, type Outcome, OutputCollector } from '../program.ts';
+import { createApiClient, type Sdk } from './transport.ts';
 
 /** The part of a WebSocket that we use. The client's own type comes from a package without declarations. */
 export interface Channel {
@@ -28,8 +29,6 @@ export interface Channel {
   resume(): void;
   readonly bufferedAmount: number;
 }
-
-type Sdk = typeof import('@kubernetes/client-node');
 
 interface OpenOptions {
   /**
@@ -42,6 +41,8 @@ interface OpenOptions {
 }
 
 const REQUEST_TIMEOUT_MS = 30_000;
+/** A page stays below the limit of a reply even if its items have 300 KiB each. */
+const PAGE_ITEMS = 100;
 const FAILURES: Readonly<Record<number, PortFailure>> = {
   401: 'denied',
   403: 'denied',
@@ -76,7 +77,7 @@ export class KubernetesApi {
   }
 
   get #core(): CoreV1Api {
-    return this.#config.makeApiClient(this.#sdk.CoreV1Api);
+    return createApiClient(this.#sdk, this.#config, this.#sdk.CoreV1Api);
   }
 
   /** The name of the kubeconfig context in use, or `undefined` inside a pod. */
@@ -98,7 +99,7 @@ export class KubernetesApi {
   }
 
   async statefulSets(): Promise<V1StatefulSet[]> {
-    const apps = () => this.#config.makeApiClient(this.#sdk.AppsV1Api);
+    const apps = () => createApiClient(this.#sdk, this.#config, this.#sdk.AppsV1Api);
     const request = { namespace: this.namespace };
     return await listAll('list statefulsets', this.#interrupt, (page) =>
       apps().listNamespacedStatefulSet({ ...request, ...page }),
@@ -135,9 +136,9 @@ export class KubernetesApi {
     const group = resource === 'statefulsets' ? 'apps' : '';
     const resourceAttributes = { namespace: this.namespace, verb, group, resource, subresource };
     const review = await call('review access', () =>
-      this.#config
-        .makeApiClient(this.#sdk.AuthorizationV1Api)
-        .createSelfSubjectAccessReview({ body: { spec: { resourceAttributes } } }),
+      createApiClient(this.#sdk, this.#config, this.#sdk.AuthorizationV1Api).createSelfSubjectAccessReview({
+        body: { spec: { resourceAttributes } },
+      }),
     );
     return review.status?.allowed === true;
   }
@@ -222,10 +223,13 @@ function loadConfig(sdk: Sdk, { kubeconfig, context }: KubernetesTarget): KubeCo
       hint: 'Set KUBECONFIG, or check `kubeconfig` and `context` under `processControl`.',
     });
   try {
-    if (kubeconfig === undefined) config.loadFromDefault();
-    else {
-      config.loadFromString(readSecretFile(kubeconfig));
-      config.makePathsAbsolute(dirname(kubeconfig));
+    const files = kubeconfig === undefined ? listDefaultFiles(sdk) : [kubeconfig];
+    if (files.length === 0) config.loadFromDefault();
+    for (const [index, file] of files.entries()) {
+      const part = index === 0 ? config : new sdk.KubeConfig();
+      part.loadFromString(readSecretFile(file));
+      part.makePathsAbsolute(dirname(file));
+      if (part !== config) config.mergeConfig(part);
     }
   } catch (error) {
     // The parser's error is not shown, because it quotes lines that may hold credentials.
@@ -241,6 +245,14 @@ function loadConfig(sdk: Sdk, { kubeconfig, context }: KubernetesTarget): KubeCo
   if (config.getCurrentCluster() === null)
     throw invalid(`The kubeconfig has no usable context "${config.getCurrentContext() ?? ''}".`);
   return config;
+}
+
+/** Lists the files that the client's `loadFromDefault` would read without a limit. */
+function listDefaultFiles(sdk: Sdk): string[] {
+  const { KUBECONFIG } = process.env;
+  if (KUBECONFIG) return KUBECONFIG.split(delimiter).filter((file) => file !== '');
+  const home = sdk.findHomeDir();
+  return home === null ? [] : [join(home, '.kube', 'config')].filter(existsSync);
 }
 
 async function call<T>(what: string, request: () => Promise<T>): Promise<T> {
@@ -290,10 +302,15 @@ function exitCode(status: V1Status | undefined): number | null {
 async function listAll<Item extends { metadata?: { name?: string } }>(
   subject: string,
   interrupt: AbortSignal | undefined,
-  list: (page: { _continue?: string }) => Promise<{ items: Item[]; metadata?: { _continue?: string } }>,
+  list: (page: {
+    limit: number;
+    _continue?: string;
+  }) => Promise<{ items: Item[]; metadata?: { _continue?: string } }>,
 ): Promise<Item[]> {
   const pages = followTokens(async (token) => {
-    const { items, metadata } = await call(subject, () => list(token ? { _continue: token } : {}));
+    const { items, metadata } = await call(subject, () =>
+      list({ limit: PAGE_ITEMS, ...(token && { _continue: token }) }),
+    );
     return { items, last: items.at(-1)?.metadata?.name, next: metadata?._continue };
   });
   const all: Item[] = [];

@@ -1,4 +1,4 @@
-import { connect, isIP } from 'node:net';
+import { connect, isIP, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls } from 'node:tls';
 import kafkajs, {
   type Cluster,
@@ -10,12 +10,13 @@ import kafkajs, {
 } from 'kafkajs';
 import { omitUndefined } from '../../../core/compare.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
+import { INPUT_LIMITS, toClause, tooLarge } from '../../../core/limits.ts';
 import type { KafkaPartition, KafkaTopic } from '../../../core/restate/application/kafkaSearch.ts';
 import { readText } from '../../../system/input.ts';
 import { systemClock } from '../../../system/machine.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { backOffMs, retry, type Schedule } from '../../../system/retry.ts';
-import { explainFailure, type Security } from './kafkaFailures.ts';
+import { explainFailure, OVERSIZED_REPLY, type Security } from './kafkaFailures.ts';
 import { readPartition } from './kafkaRecords.ts';
 import { formatToolConfig } from './kafkaToolConfig.ts';
 
@@ -159,9 +160,27 @@ const COLON = '|';
 
 const openSocket: ISocketFactory = ({ host: escaped, port, ssl, onConnect }) => {
   const host = escaped.replaceAll(COLON, ':');
-  if (!ssl) return connect({ host, port }, onConnect);
-  return connectTls({ host, port, servername: isIP(host) ? undefined : host, ...ssl }, onConnect);
+  const socket = ssl
+    ? connectTls({ host, port, servername: isIP(host) ? undefined : host, ...ssl }, onConnect)
+    : connect({ host, port }, onConnect);
+  return limitReplies(socket);
 };
+
+/**
+ * Counts the bytes that have arrived since the last request. The length that a reply declares is not used, because
+ * the alert of a broker that demands TLS would look like a large one.
+ */
+function limitReplies(socket: Socket): Socket {
+  const limit = INPUT_LIMITS.kafkaReplyBytes;
+  let [sent, received] = [0, 0];
+  return socket.on('data', ({ length }) => {
+    if (socket.bytesWritten !== sent) [sent, received] = [socket.bytesWritten, 0];
+    received += length;
+    if (received <= limit) return;
+    const message = toClause(tooLarge(limit, 'The reply'));
+    socket.destroy(Object.assign(new Error(message), { code: OVERSIZED_REPLY }));
+  });
+}
 
 function parseBrokers(brokers: string): string[] {
   return brokers.split(',').flatMap((broker) => {

@@ -26,9 +26,13 @@ interface LibraryError extends Error {
 /** The retriable error codes that Kafka has added since the library's table was written. */
 const NEWER_RETRIABLE = [89, 100, 103, 106, 122, 123];
 
+/** The library keeps only the message and the code of a socket's error. */
+export const OVERSIZED_REPLY = 'OVERSIZED_REPLY';
+
 export function explainFailure(thrown: unknown, security: Security): Explanation {
   const error = findRootCause(thrown);
   const { name, message, type, code, retriable = true } = error;
+  if (code === OVERSIZED_REPLY) return { message, isTransient: false };
   if (type === 'KAFKAJS_UNKNOWN_ERROR_CODE')
     return { message, isTransient: NEWER_RETRIABLE.includes(Number(/\d+$/.exec(message))) };
   if (name === 'KafkaJSSASLAuthenticationError')

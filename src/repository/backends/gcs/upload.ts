@@ -1,9 +1,10 @@
 import { createHash, randomUUID } from 'node:crypto';
+import type { Readable } from 'node:stream';
 import type { Storage } from '@google-cloud/storage';
 import { request as send } from 'undici';
 import { parseJson } from '../../../core/codec/json.ts';
 import { sumBy } from '../../../core/compare.ts';
-import { readReplyText } from '../../../system/input.ts';
+import { readServiceReply } from '../../../system/input.ts';
 import { withOutsideDispatcher } from '../../../system/proxyDispatcher.ts';
 import { type Attempt, streamUpload } from '../progress.ts';
 
@@ -48,18 +49,19 @@ export async function uploadToGcs(storage: Storage, upload: GcsUpload, attempt: 
   if (isAnonymous)
     return await withOutsideDispatcher(url, async (dispatcher) => {
       const { statusCode, body } = await send(url, { ...request, dispatcher });
-      assertStored(statusCode, await readReplyText(body));
+      await assertStored(statusCode, body);
     });
-  const { status, data } = await storage.authClient.request<string>({
+  const { status, data } = await storage.authClient.request<Readable>({
     ...request,
     url,
-    responseType: 'text',
+    responseType: 'stream',
     validateStatus: () => true,
   });
-  assertStored(status, data);
+  await assertStored(status, data);
 }
 
-function assertStored(status: number, body: string): void {
+async function assertStored(status: number, reply: Readable): Promise<void> {
+  const body = (await readServiceReply(reply)).toString();
   if (status >= 200 && status < 300) return;
   const { message = body, errors } = parseError(body);
   throw Object.assign(new Error(message), { code: status, errors });

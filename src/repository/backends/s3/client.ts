@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import {
   type $Command,
+  GetObjectCommand,
   S3Client,
   type S3ClientConfig,
   type S3ClientResolvedConfig,
@@ -9,6 +10,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
+import { readServiceReply } from '../../../system/input.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
@@ -110,7 +112,12 @@ export function createSender(client: S3Client): Sender {
         attempt.progress();
         const response = result.response as RawResponse;
         const declaredBytes = (): number => Number(response.headers['content-length']);
-        response.body = Readable.from(await readChunks(response.body, attempt, declaredBytes));
+        const isObject = command instanceof GetObjectCommand && response.statusCode < 300;
+        response.body = Readable.from(
+          isObject
+            ? await readChunks(response.body, attempt, declaredBytes)
+            : [await readServiceReply(response.body, attempt.progress)],
+        );
         assertFromStore(response);
         return result;
       },
