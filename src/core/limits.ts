@@ -52,8 +52,8 @@ export const INPUT_LIMITS = {
   exportedLineBytes: 8 * LIMITS.entryBytes,
   /** The largest reply is a chain as plain JSON. A client that refuses more stays within 512 MB. */
   replyBytes: 384 * MIB,
-  /** The replies to a batch of MetaStore calls hold up to 500 chains, which are parsed one at a time. */
-  batchReplyBytes: 2048 * MIB,
+  /** The replies to a batch of MetaStore calls hold up to 500 chains. Larger ones are read one at a time. */
+  batchReplyBytes: 32 * MIB,
   /** A reply of Kubernetes or an object store, except a download. A page of 5,000 Azure blobs has at most 10 MiB. */
   serviceReplyBytes: 32 * MIB,
   /** A reply holds at least one whole batch of events, and a broker accepts requests of 100 MiB by default. */
@@ -67,6 +67,11 @@ export const INPUT_LIMITS = {
   metaStoreRequestBytes: 256 * MIB,
   logServerRequestBytes: 1 * MIB,
   logServerBatchBytes: 4 * MIB,
+  /** An empty marker, or a document with a fixed set of short members. */
+  smallObjectBytes: 1 * MIB,
+  /** A saved configuration has at most 16 million characters, and a checkpoint some 300 bytes for each of 65,536 logs. */
+  mediumObjectBytes: 64 * MIB,
+  /** This applies to an object of no known kind, such as a file of a partition snapshot. */
   objectBytes: 2048 * MIB,
   /** These limit the memory that a small, highly compressed input can claim. Over 600,000 segments fit. */
   inflatedSegmentsBytes: 256 * MIB,

@@ -1,3 +1,5 @@
+import { isPortError } from '../../core/errors.ts';
+import { OverLimit } from '../../core/limits.ts';
 import { CALLS_PER_BATCH, decodeBatchLines } from '../wire/batch.ts';
 import { mergeCalls } from './batches.ts';
 import type { Call, Reply } from './connection.ts';
@@ -38,9 +40,20 @@ export function batchCalls({ batch, send, broken }: Endpoint): BatchedCall {
     if (lines?.length !== items.length) throw broken(batch, 'it does not have one line for each call');
     return lines;
   };
+  /** Replies that exceed the limit together may each be valid. They are large, so only one is read at a time. */
+  const sendAll = async (items: readonly Item[]): Promise<Reply[]> => {
+    try {
+      return await sendBatch(items);
+    } catch (error) {
+      if (batch.changes || !isPortError(error) || !(error.cause instanceof OverLimit)) throw error;
+    }
+    const replies: Reply[] = [];
+    for (const { call } of items) replies.push(await send(call));
+    return replies;
+  };
   return mergeCalls({
     weigh: ({ json }) => Math.max(1 / CALLS_PER_BATCH, json.length / BATCH_BYTES),
     sendOne: ({ call }) => send(call),
-    sendAll: sendBatch,
+    sendAll,
   });
 }

@@ -1,5 +1,5 @@
 import { PortError } from '../../core/errors.ts';
-import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
+import { INPUT_LIMITS, toClause, tooLarge } from '../../core/limits.ts';
 import { MIB } from '../../core/quantities.ts';
 import { keyOf } from '../signed/names.ts';
 
@@ -10,15 +10,24 @@ export interface SizeLimit {
   refuse(): PortError;
 }
 
-/** The limit on the content, by the extension of the key. A signature may follow the extension. */
-const CONTENT_BYTES: ReadonlyMap<string, number> = new Map([
-  ...['json', 'restore', 'inherited', 'index', 'open', 'single', 'stopped', 'set-aside'].map(
-    (extension): [string, number] => [extension, INPUT_LIMITS.textBytes],
-  ),
-  ['batch', INPUT_LIMITS.inflatedBatchBytes],
-  ['chunk', INPUT_LIMITS.inflatedRecordsBytes],
-  ['records', INPUT_LIMITS.inflatedRecordsBytes],
-]);
+const { smallObjectBytes, mediumObjectBytes, textBytes, objectBytes } = INPUT_LIMITS;
+
+/**
+ * The limit on the content, by the first pattern that matches the key. The patterns include the folders, because a
+ * log may have any name. A native origin has the larger limit, because it lists every restored loglet.
+ */
+const CONTENT_BYTES: readonly (readonly [RegExp, number])[] = [
+  [/\.(open|single|stopped|set-aside)$/, smallObjectBytes],
+  [/^repository\.json$/, smallObjectBytes],
+  [/^clusters\/[^/]+\/(generations\/|retention\/|new-start\.json$)/, smallObjectBytes],
+  [/^restate-bases\/\d+\/(retention\/|(origin|promotion(-\d+)?|withdrawn)\.json$)/, smallObjectBytes],
+  [/^(clusters|restate)\/[^/]+\/(config|settings)\//, mediumObjectBytes],
+  [/^restate-bases\/\d+\/unread\//, mediumObjectBytes],
+  [/^restate-records\/.*\.json$/, mediumObjectBytes],
+  [/\.(batch|index)$/, INPUT_LIMITS.inflatedBatchBytes],
+  [/\.(json|restore|inherited)$/, textBytes],
+  [/\.(chunk|records)$/, INPUT_LIMITS.inflatedRecordsBytes],
+];
 
 /** The name of a data object states its size. Its compressed form is smaller. */
 const STATED_SIZE = /-(\d{10})-[0-9a-f]{64}\.entries$/;
@@ -27,12 +36,11 @@ const STATED_SIZE = /-(\d{10})-[0-9a-f]{64}\.entries$/;
 export function findSizeLimit(name: string): SizeLimit {
   const key = keyOf(name);
   const stated = STATED_SIZE.exec(key)?.[1];
-  const { objectBytes } = INPUT_LIMITS;
-  const contentBytes = CONTENT_BYTES.get(key.slice(key.lastIndexOf('.') + 1)) ?? objectBytes;
+  const contentBytes = CONTENT_BYTES.find(([pattern]) => pattern.test(key))?.[1] ?? objectBytes;
   const refuse = (): PortError => {
     const message =
       stated === undefined || Number(stated) > objectBytes
-        ? tooLarge(contentBytes, 'it').message.replace(/\.$/, '')
+        ? toClause(tooLarge(contentBytes))
         : `it is larger than the ${Number(stated)} bytes that its name states`;
     return new PortError('corrupt', { subject: `read ${key}`, message });
   };

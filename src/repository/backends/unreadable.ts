@@ -80,7 +80,9 @@ async function servesOthers(store: Store, key: string): Promise<boolean> {
     if (names === undefined) return false;
     for (const name of names.filter((one) => one !== prefix + key && !tried.has(one))) {
       const bytes = await ignorePortError(() =>
-        requests.read(`get ${name}`, (one) => client.read(name, { ...one, sizeLimit: findSizeLimit(name) })),
+        requests.read(`get ${name}`, (one) =>
+          client.read(name, { ...one, sizeLimit: findSizeLimit(name.slice(prefix.length)) }),
+        ),
       );
       if (bytes !== undefined) return true;
       if (tried.add(name).size === CONTROLS) return false;
