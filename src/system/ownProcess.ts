@@ -1,4 +1,5 @@
 import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 let isOwn = false;
 
@@ -16,4 +17,12 @@ export function claimProcess(): void {
 
 export function ownsProcess(): boolean {
   return isOwn;
+}
+
+/** Frees large garbage now. V8 would free it only after it has allocated the next large value. */
+export function collectGarbage(): void {
+  if (!isOwn) return;
+  // The flag adds `gc` only to contexts that are created later.
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc()');
 }

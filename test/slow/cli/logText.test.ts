@@ -123,3 +123,18 @@ describe('log read', () => {
     expect(JSON.parse(printed)).toMatchObject({ entries: [{ text: entry }] });
   });
 });
+
+/** Makes a process print its status, which has its peak memory. `maxRSS` would include that of its parent. */
+const PRINT_STATUS =
+  "import { readFileSync } from 'node:fs';" +
+  "process.on('exit', () => console.error(readFileSync('/proc/self/status', 'utf8')));";
+
+test.runIf(process.platform === 'linux')('appends the longest exported lines within 500 MB', async () => {
+  // One character outside Latin-1 doubles the memory of the whole line.
+  const stdin = exported('€'.padEnd(LIMITS.entryBytes - 2, '\u0001')).repeat(4);
+  const env = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(PRINT_STATUS)}` };
+  await sandbox.must(0, 'log', 'create', 'long-lines');
+  const { code, stderr } = await sandbox.run(['log', 'append', 'long-lines', '--exported'], { stdin, env });
+  expect(code).toBe(0);
+  expect(Number(/VmHWM:\s*(\d+) kB/.exec(stderr)?.[1]) * 1024).toBeLessThan(500e6);
+});

@@ -2,6 +2,7 @@ import { decodeExportedLine } from '../../../core/codec/exportedEntry.ts';
 import { DrError } from '../../../core/errors.ts';
 import { INPUT_LIMITS, LIMITS } from '../../../core/limits.ts';
 import type { VirtualLog } from '../../../log/client/virtualLog.ts';
+import { collectGarbage } from '../../../system/ownProcess.ts';
 import { orInterrupted } from '../../../system/retry.ts';
 import type { Spool } from '../../../system/spool.ts';
 import {
@@ -54,11 +55,15 @@ function splitExport(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Arra
   });
 }
 
+/** The text of a line can take twice its bytes, so two longer lines must not be in memory together. */
+const LONG_LINE_BYTES = INPUT_LIMITS.exportedLineBytes / 2;
+
 async function* decodeEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let number = 0;
   for await (const line of lines) {
     number += 1;
     const decoded = decodeExportedLine(line);
+    if (line.length > LONG_LINE_BYTES) collectGarbage();
     if (decoded.kind === 'blank') continue;
     if (decoded.kind === 'invalid') throw invalidExport(`Line ${number} ${decoded.problem}`, decoded.hint);
     if (decoded.payload.length > LIMITS.entryBytes)
