@@ -28,7 +28,7 @@ export function limitsPage(): string {
         'A configuration, a playbook or an answers file',
         `${size(limit.yamlBytes)}, within the [limits of YAML](#formats)`,
       ],
-      ['A token, a password, a certificate, a key or the configured `kubeconfig`', size(limit.secretBytes)],
+      ['A token, a password, a certificate, a key or a kubeconfig', size(limit.secretBytes)],
       ['A line for `log append --exported`', size(limit.exportedLineBytes)],
       [
         'Any other file, such as a plan, a cached chain or a journal',
@@ -37,13 +37,27 @@ export function limitsPage(): string {
     ]),
     'A file may have Windows line endings, and may be UTF-8 or UTF-16 with a byte order mark. The input of `log append` cannot be UTF-16.',
     ...section('Objects in the repository', [
-      ['An object that is read whole', size(limit.objectBytes)],
-      ['A JSON document', size(limit.textBytes)],
+      [
+        "A marker, `repository.json`, the claim of a generation, a retention policy, or a Restate cluster's origin or promotion",
+        size(limit.smallObjectBytes),
+      ],
+      [
+        "A saved configuration, Restate's saved settings, a note on unread records, or a checkpoint or a floor of the record archive",
+        size(limit.mediumObjectBytes),
+      ],
+      ['Any other JSON document, such as a chain snapshot or a manifest', size(limit.textBytes)],
       ['A data object', 'The size in its name'],
       ['A compressed data object, after decompression', size(limit.inflatedDataBytes)],
       ['The packed segments of a chain, after decompression', size(limit.inflatedSegmentsBytes)],
-      ['A batch of the native archive, after decompression', size(limit.inflatedBatchBytes)],
-      ["A batch or a chunk of Restate's records, after decompression", size(limit.inflatedRecordsBytes)],
+      [
+        'A batch or an index of the native archive, before and after decompression',
+        size(limit.inflatedBatchBytes),
+      ],
+      [
+        "A batch or a chunk of Restate's records, before and after decompression",
+        size(limit.inflatedRecordsBytes),
+      ],
+      ['Any other object that is read whole', size(limit.objectBytes)],
     ]),
     'A stored object that exceeds its limit counts as damaged, and is not read. The limit leaves room for the signature and the encryption.',
     ...section('Requests and replies', [
@@ -57,11 +71,20 @@ export function limitsPage(): string {
         `${size(limit.logServerRequestBytes)}, or ${size(limit.logServerBatchBytes)} for a batch of calls`,
       ],
       ['A reply of a LogServer, a MetaStore server, etcd, ZooKeeper or Restate', size(limit.replyBytes)],
-      ['The replies to a batch of MetaStore calls', size(limit.batchReplyBytes)],
+      [
+        'The replies to a batch of MetaStore calls',
+        `${size(limit.batchReplyBytes)}. If the chains are larger together, they are read one at a time.`,
+      ],
+      [
+        'A reply of Kubernetes, S3 or Azure, or the reply to an upload to Google Cloud Storage',
+        `${size(limit.serviceReplyBytes)}. This does not apply to the download of an object, or to the streams of a pod.`,
+      ],
+      ['A reply of a Kafka broker', size(limit.kafkaReplyBytes)],
       ["A record in a LogServer's inventory", size(limit.inventoryRecordBytes)],
       ["A message of Restate's gRPC services", size(limit.messageBytes)],
       ["The output of a hook, or of a command on a server's host", size(limit.programOutputBytes)],
     ]),
+    "The listings, metadata and errors that Google's library reads have no limit. Neither have the replies of the services that issue cloud credentials.",
     ...section('Formats', [
       [
         'YAML',
