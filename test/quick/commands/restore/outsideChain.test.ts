@@ -3,11 +3,12 @@ import { assess } from '../../../../src/commands/assess/native.ts';
 import { rebuildKind } from '../../../../src/commands/rebuild-metastore/native/plan.ts';
 import { observeAndPlan, restoreKind } from '../../../../src/commands/restore/native/log/plan.ts';
 import { observePast } from '../../../../src/commands/restore/native/past/observe.ts';
+import { crc32c } from '../../../../src/core/codec/common.ts';
 import { logId } from '../../../../src/core/ids.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { admit } from '../../../simulation/backups/commands.ts';
-import { LOG } from '../../../support/cluster.ts';
+import { LOG, payloads } from '../../../support/cluster.ts';
 import { applied, planned } from '../../../support/recovery.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
@@ -60,6 +61,22 @@ test.each([[['a', 'b']], [[]]])(
     expect(source.unreadable).toBeUndefined();
   },
 );
+
+test('the restore of one log promises only the positions that the advised moment has', async () => {
+  const site = await loseNewestSnapshots('a', 'b');
+  const { cluster, archive } = site.open();
+  // A later backup has stored another entry of that loglet, but no moment.
+  const { logletId } = (await archive.loglets()).find(({ to }) => to === 4n);
+  const [payload] = payloads('e');
+  await archive.putObject(LOG, logletId, [{ position: 4n, payload, crc: crc32c(payload) }]);
+  await rebuild(site);
+  const plan = await observeAndPlan({ cluster, archive }, LOG, new Set());
+  expect(plan.outsideChain).toMatchObject({
+    positions: [{ from: 2n, to: 5n }],
+    notInCut: [{ from: 4n, to: 5n }],
+  });
+  expect(restoreKind.text(plan, {})).toMatch(/restores the log with positions 2 to 4\b/);
+});
 
 test('the cost of a total loss does not include the entries that follow a lost object', async () => {
   const site = await RestoredSite.withHistory();

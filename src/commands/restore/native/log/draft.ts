@@ -35,7 +35,12 @@ export const restorePlanSchema = z.strictObject({
   segments: z.array(restoredSegmentSchema),
   /** Positions in `left` that the repository holds in loglets which the chain lacks, and the `--to` that restores them. */
   outsideChain: z
-    .strictObject({ positions: z.array(spanSchema), to: z.string().exactOptional() })
+    .strictObject({
+      positions: z.array(spanSchema),
+      to: z.string().exactOptional(),
+      /** The positions that `to` does not restore. */
+      notInCut: z.array(spanSchema).exactOptional(),
+    })
     .exactOptional(),
 });
 
@@ -201,13 +206,19 @@ function describeLoss(
   return losses.length === 0 ? [] : [`In segment ${index}, ${losses.join(', and ')}.${who}`];
 }
 
-export function describeOutsideChain(logId: LogId, { positions, to }: HeldOutsideChain): string {
+export function describeOutsideChain(logId: LogId, { positions, to, notInCut }: HeldOutsideChain): string {
   const held =
     `The repository holds positions ${ranges(positions)} (exclusive), but in a loglet that the chain of log ${logId} ` +
     'lacks, so this command cannot put them back.';
-  return to === undefined
-    ? `${held} No moment or restore point was found that has them. Keep the repository.`
-    : `${held} \`${toRestoreAs(logId, to)}\` restores the log with them, under a new name.`;
+  if (to === undefined)
+    return `${held} No moment or restore point was found that has them. Keep the repository.`;
+  const command = toRestoreAs(logId, to);
+  if (notInCut === undefined) return `${held} \`${command}\` restores the log with them, under a new name.`;
+  const covered = positions.flatMap((span) => without(span, notInCut));
+  return (
+    `${held} \`${command}\` restores the log with positions ${ranges(covered)}, under a new name. ` +
+    `It does not restore positions ${ranges(notInCut)}, so keep the repository.`
+  );
 }
 
 export function toRestoreAs(logId: LogId, to: string): NextCommand {
