@@ -152,7 +152,9 @@ async function listRestorableLogs({ archive }: Cluster, state: ClusterState): Pr
       const isEnded = register !== undefined && findSegment(register, logletId)?.end !== undefined;
       if (!isEnded) return [];
       // `restore LOG` cannot read the loglets outside the chain, but it names the restore that can.
-      const outside = listOutsideChain(state.observation.backedUp ?? [], register).map((one) => one.logletId);
+      const outside = listOutsideChain(state.observation.backedUp ?? [], rebuilt, register.dismissed).map(
+        (one) => one.logletId,
+      );
       return missing
         .filter(isLost)
         .flatMap(({ from, to }) => [logletId, ...outside].map((id) => ({ logId, logletId: id, from, to })));

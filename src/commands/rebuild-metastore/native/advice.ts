@@ -56,9 +56,12 @@ export function adviseWholeRestore({ logs, servers }: RebuildPlan): NextCommand 
   const isEmpty =
     servers.every(({ state }) => state !== 'silent') &&
     logs.every(({ segments }) => segments.every(({ responders }) => responders.length === 0));
-  return isEmpty && logs.some(({ outsideChainTo }) => outsideChainTo !== undefined)
-    ? nextCommand('restore', '--to', 'latest')
-    : undefined;
+  // If an earlier rebuild has left the entries out, the latest moment may lack them too.
+  const leavesEntriesOut = logs.some(
+    ({ outsideChainTo, problems }) =>
+      outsideChainTo !== undefined && problems.some(({ kind }) => kind === 'backup beyond the end'),
+  );
+  return isEmpty && leavesEntriesOut ? nextCommand('restore', '--to', 'latest') : undefined;
 }
 
 /** Returns `undefined` unless the plan needs a consent that the return of servers or disks could spare. */

@@ -217,19 +217,18 @@ function stoodBefore({ generation, stood }: PlanInput): Generation | undefined {
 
 function findRestorableEnds(
   observation: Observation,
-  { logId, loss, segments, trimPoint, beyondEnd }: Reconstruction,
+  rebuilt: Reconstruction,
 ): Pick<LogPlan, 'restorableTo' | 'outsideChainTo'> {
+  const { logId, loss } = rebuilt;
   const findEnd = (loglets: readonly BackedUpLoglet[]): Position | undefined => {
     const end = loglets.reduce((most, { to }) => largest(most, to), 0n);
     return [...loss.lost, ...loss.possiblyLost].some(({ from }) => from < end) ? end : undefined;
   };
   const all = backedUpOf(observation, logId);
-  // Unless the chain ends too early, such loglets are sides of a fork, which the plan describes by themselves.
   const dismissed = observation.chains.flatMap(
     ({ chain }) => (chain.logId === logId && chain.dismissed) || [],
   );
-  const outside =
-    beyondEnd.found === undefined ? [] : listOutsideChain(all, { logId, segments, trimPoint, dismissed });
+  const outside = listOutsideChain(all, rebuilt, dismissed);
   const restorableTo = findEnd(all.filter((one) => !outside.includes(one)));
   return omitUndefined({ restorableTo, outsideChainTo: findEnd(outside) });
 }

@@ -2,6 +2,7 @@ import { positionsIn, type Span, union, without } from '../../../core/archive.ts
 import type { LogletId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
 import { listOutsideChain } from '../../../core/native/outsideChain.ts';
+import type { Reconstruction } from '../../../core/native/reconstruct/reconstruct.ts';
 import { timeOfId } from '../../../core/native/restorePoint.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { toNativeCut } from '../../../repository/native/resolve/open.ts';
@@ -25,13 +26,13 @@ type HeldSpan = Span & { readonly logletId: LogletId };
 export async function findHeldOutsideChain(
   archive: LogArchive,
   resolver: Resolver,
-  chain: Chain,
+  { register: chain, rebuilt }: { readonly register: Chain; readonly rebuilt: Reconstruction },
   missing: readonly Span[],
 ): Promise<HeldOutsideChain | undefined> {
   if (missing.length === 0) return undefined;
   const { logId } = chain;
   const held: HeldSpan[] = [];
-  for (const { logletId } of listOutsideChain(await archive.loglets(), chain))
+  for (const { logletId } of listOutsideChain(await archive.loglets(), rebuilt, chain.dismissed))
     for (const gap of missing) {
       const { pieces } = await resolver.resolve(await resolver.toCurrentNeed({ logId, logletId, ...gap }));
       held.push(...pieces.map(({ from, to }) => ({ logletId, from, to })));

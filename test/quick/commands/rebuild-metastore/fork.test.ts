@@ -6,8 +6,10 @@ import { applyDismiss, planDismiss } from '../../../../src/commands/log/dismissa
 import { nextForRebuild } from '../../../../src/commands/rebuild-metastore/native/advice.ts';
 import { applyRebuild } from '../../../../src/commands/rebuild-metastore/native/apply.ts';
 import { planRebuild } from '../../../../src/commands/rebuild-metastore/native/plan.ts';
+import { observeAndPlan } from '../../../../src/commands/restore/native/log/plan.ts';
 import { observeRetire } from '../../../../src/commands/retire/apply.ts';
 import { planRetire } from '../../../../src/commands/retire/plan.ts';
+import { crc32c } from '../../../../src/core/codec/common.ts';
 import { decodeExportedLine } from '../../../../src/core/codec/exportedEntry.ts';
 import { DrError } from '../../../../src/core/errors.ts';
 import { type LogId, type LogletId, logId, recoveryId, type ServerId } from '../../../../src/core/ids.ts';
@@ -15,10 +17,12 @@ import type { Chain } from '../../../../src/core/native/chain.ts';
 import { NO_CONSENT } from '../../../../src/core/native/reconstruct/consent.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { observe } from '../../../../src/engines/native/observe/observe.ts';
+import { LogArchive } from '../../../../src/repository/native/data/logArchive.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster, texts } from '../../../support/cluster.ts';
 import { MemoryMetaStore } from '../../../support/memory/metaStore.ts';
 import { memoryJournal } from '../../../support/memoryJournal.ts';
 import { applied, operationsOn, planned } from '../../../support/recovery.ts';
+import { replaceDisk } from '../../../support/repairs.ts';
 
 let cluster: TestCluster;
 let ops: Cluster;
@@ -229,4 +233,22 @@ it('proves the chain of another log when the unreachable servers are too few to 
   await cluster.client({ logId: logId('2') }).create({ clusterId: CLUSTER_ID, servers });
   for (const id of places.spare.slice(0, 2)) cluster.server(id).kill();
   expect((await choosing(sides.right)).logs[1]).toMatchObject({ verdict: 'proven', decision: 'install' });
+});
+
+it('does not offer the backup of the other side as the lost entries of the chosen side', async () => {
+  await choose(sides.left);
+  const archive = new LogArchive({ repository: cluster.repository, clusterId: CLUSTER_ID });
+  const entries = payloads('right 1', 'right 2').map((payload, at) => ({
+    position: BigInt(at + 1),
+    payload,
+    crc: crc32c(payload),
+  }));
+  await archive.putObject(LOG, sides.right, entries);
+  for (const id of places.spare.slice(0, 3)) await replaceDisk(cluster, ops, id);
+  const backedUp = { ...ops, archive };
+  const plan = await observeAndPlan({ cluster: backedUp, archive }, LOG, new Set());
+  expect(plan.segments[0]).toMatchObject({ logletId: sides.left, left: [{ from: 1n, to: 3n }] });
+  expect.soft(plan.outsideChain).toBeUndefined();
+  const { findings } = await assess(backedUp);
+  expect(findings.map(({ next }) => String(next))).not.toContain(`vlog-dr restore ${LOG}`);
 });

@@ -142,7 +142,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'the restore of one log overlooks the loglets outside its chain',
-    'of listOutsideChain(await archive.loglets(), chain))',
+    'of listOutsideChain(await archive.loglets(), rebuilt, chain.dismissed))',
     'of [])',
     'deletions',
   ),

@@ -187,7 +187,12 @@ export async function observeAndPlan(
     repository: { url, repositoryId },
     isSigned: signed !== undefined,
     segments,
-    outsideChain: await findHeldOutsideChain(archive, resolver, register, listLeft(register, segments)),
+    outsideChain: await findHeldOutsideChain(
+      archive,
+      resolver,
+      { ...log, register },
+      listLeft(register, segments),
+    ),
     noPlace,
     final: await findFinalLoglets(archive, { ...log, register }),
     barred: barred(state, findings),
