@@ -10,6 +10,7 @@ import {
   open,
   readdir,
   rename,
+  rmdir,
   stat,
   unlink,
   writeFile,
@@ -141,12 +142,18 @@ async function makeOne(dir: string): Promise<boolean> {
     if (isFileError(error, 'EEXIST', 'EROFS', 'EACCES', 'EPERM') && (await isDirectory(dir))) return true;
     throw error;
   }
-  const heir = await findHeir(dir);
-  if (heir !== undefined) {
-    await lchown(dir, heir.uid, heir.gid).catch(unlessRefused);
-    await fsyncPath(dir);
+  try {
+    const heir = await findHeir(dir);
+    if (heir !== undefined) {
+      await lchown(dir, heir.uid, heir.gid).catch(unlessRefused);
+      await fsyncPath(dir);
+    }
+    await syncDirectory(dirname(dir));
+  } catch (error) {
+    // A later call would find the directory, and assume that it is durable.
+    await succeeds(rmdir(dir));
+    throw error;
   }
-  await syncDirectory(dirname(dir));
   return true;
 }
 

@@ -254,13 +254,14 @@ export async function rememberRepository(url: string, stateDir: string): Promise
 }
 
 /**
- * A network file system reports the failure of one request with these codes. A write whose outcome is unknown is not
- * repeated, because a second `fsync` can succeed although the first has lost the data.
+ * A network file system reports the failure of one request with these codes. A write is not repeated if its outcome is
+ * unknown or its `fsync` has failed, because a second `fsync` can succeed although the first has lost the data.
  */
 function explainFailure(failure: unknown): FailedAttempt {
   const cause = isPortError(failure, 'unavailable') ? failure.cause : undefined;
   const isTimeout = isFileError(cause, 'ETIMEDOUT');
-  return { failure, isTimeout, mayPass: isTimeout || isFileError(cause, 'EIO', 'ESTALE', 'EAGAIN') };
+  const mayPass = isFileError(cause, 'ETIMEDOUT', 'EIO', 'ESTALE', 'EAGAIN') && cause.syscall !== 'fsync';
+  return { failure, isTimeout, mayPass };
 }
 
 function unlessMissing(subject: string): (error: unknown) => undefined {

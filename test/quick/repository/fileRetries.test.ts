@@ -2,7 +2,7 @@ import files, { mkdtemp, rm } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { openFileRepository } from '../../../src/repository/backends/file.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 
@@ -55,4 +55,18 @@ test.each([
 ])('does not repeat a write after %s has failed with %s', async (syscall, code, failure) => {
   const repository = await openWithFaults(syscall, [code]);
   await expect(repository.putIfAbsent('a', BYTES)).rejects.toMatchObject({ failure });
+});
+
+test('does not report a write as durable if the fsync of a new directory has failed', async () => {
+  const repository = await openWithFaults('open', []);
+  const handle = await files.open(tmpdir());
+  await handle.close();
+  const sync = vi.spyOn(Object.getPrototypeOf(handle), 'sync');
+  onTestFinished(() => sync.mockRestore());
+  const failure = Object.assign(new Error('EIO'), { code: 'EIO', syscall: 'fsync' });
+  sync.mockRejectedValueOnce(failure);
+  await expect(repository.putIfAbsent('new/a', BYTES)).rejects.toMatchObject({ failure: 'unavailable' });
+  // A later write would not sync a directory that exists already.
+  expect(await files.readdir(new URL(repository.url))).not.toContain('new');
+  expect(await repository.putIfAbsent('new/a', BYTES)).toBe('created');
 });
