@@ -164,7 +164,8 @@ function findLosses(observed: PointInput, hasWork: boolean): Losses {
 
   const atRisk = new Set([...(incomplete ?? []), ...damaged.keys(), ...doubted]);
   const risks = [...atRisk].map((logId) => ({ kind: 'accept-loss', subject: logId }) as const);
-  const accepted = acceptLoss?.names ? expandAll(acceptLoss.names, [...atRisk]) : acceptLoss;
+  const planned = [...logs.map(({ log }) => log.logId), ...(observed.incomplete ?? []), ...atRisk];
+  const accepted = acceptLoss?.names ? expandAll(acceptLoss.names, planned) : acceptLoss;
   const { needs, given } = planConsents(risks, ({ subject }) => accepted?.has(subject) === true);
   const descriptions = listOf(
     incomplete && describeIncomplete({ at: point.at, incomplete }),
