@@ -1,10 +1,11 @@
-import { isFailure, NOTHING_WRITTEN } from '../../../core/errors.ts';
+import { type Effect, isFailure, NOTHING_WRITTEN } from '../../../core/errors.ts';
 import type { LogId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
 import { type Descriptor, isStandIn } from '../../../core/native/descriptor.ts';
 import { isTooOld } from '../../../log/http/versionCheck.ts';
 import { wrongRepository } from '../../../repository/native/snapshots/read.ts';
 import type { Snapshots } from '../../../repository/native/snapshots/snapshots.ts';
+import type { Repository } from '../../../repository/repository.ts';
 import { type Cluster, readRegisters } from '../cluster.ts';
 import { readInventory } from './inventories.ts';
 
@@ -22,9 +23,19 @@ type Sources = Pick<Cluster, 'metaStore' | 'logServers' | 'clusterId'>;
  */
 export async function ownRepository(snapshots: Snapshots, required: readonly Requirement[]): Promise<string> {
   const found = await snapshots.repositoryId();
+  assertOwnRepository(snapshots.repository, found, required, NOTHING_WRITTEN);
+  return found ?? (await snapshots.ensureRepositoryIdentity());
+}
+
+/** Throws if a log requires another id than `found`, which is `undefined` if the repository has none. */
+export function assertOwnRepository(
+  repository: Pick<Repository, 'url'>,
+  found: string | undefined,
+  required: readonly Requirement[],
+  effect: Effect,
+): void {
   const missed = required.find(({ repositoryId }) => repositoryId !== found);
-  if (missed === undefined) return found ?? (await snapshots.ensureRepositoryIdentity());
-  throw wrongRepository(snapshots.repository, { ...missed, found }, NOTHING_WRITTEN);
+  if (missed !== undefined) throw wrongRepository(repository, { ...missed, found }, effect);
 }
 
 /**

@@ -19,7 +19,7 @@ import { read } from '../../../log/client/read.ts';
 import { reconfigure } from '../../../log/client/reconfigure/reconfigure.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { partialTails } from '../../../log/loglets/stores.ts';
-import { ensureRepositoryIdentity } from '../../../repository/identity.ts';
+import { ensureRepositoryIdentity, repositoryIdentity } from '../../../repository/identity.ts';
 import { weighObject } from '../../../repository/native/data/dataObject.ts';
 import { decodeDataManifest } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
@@ -29,6 +29,7 @@ import { readObject } from '../../../repository/repository.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { type DataBackup, logContext, requireRegister } from '../cluster.ts';
 import { assertNotAlive } from '../observe/liveness.ts';
+import { assertOwnRepository, readRequirements } from '../observe/ownRepository.ts';
 import { changeChain } from '../registers/currentRegister.ts';
 import { isStoredFor, namesDigest } from './observeLog.ts';
 
@@ -160,17 +161,25 @@ export async function installArchives(
   digests: ReadonlyMap<string, string>,
 ): Promise<{ version: number }> {
   const effect = 'The repository is unchanged, and the segments are read as before.';
-  const { cluster, archive, plan } = input;
-  const repositoryId =
-    plan.repository.repositoryId ??
-    (await ensureRepositoryIdentity(archive.repository, {
-      repositoryId: cluster.random.uuid(),
-      now: cluster.clock.now(),
-    }));
+  const { plan } = input;
+  const repositoryId = plan.repository.repositoryId ?? (await assignRepositoryId(input, effect));
   const { version } = await change(input, effect, (held) =>
     withArchives(plan, held, { repositoryId, digests }),
   );
   return { version };
+}
+
+/** A log may have come to require the lost id since the plan was made. */
+async function assignRepositoryId(
+  { cluster, archive: { repository } }: DataBackup,
+  effect: Effect,
+): Promise<string> {
+  const found = await repositoryIdentity(repository);
+  assertOwnRepository(repository, found, await readRequirements(cluster), effect);
+  return await ensureRepositoryIdentity(repository, {
+    repositoryId: cluster.random.uuid(),
+    now: cluster.clock.now(),
+  });
 }
 
 interface StoredArchives {

@@ -3,7 +3,7 @@ import { without } from '../../../../core/archive.ts';
 import { type NextCommand, nextCommand } from '../../../../core/commandLine.ts';
 import type { AcceptedLoss } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { refusal } from '../../../../core/errors.ts';
+import { NOTHING_CHANGED, refusal } from '../../../../core/errors.ts';
 import { deriveState } from '../../../../core/findings/native/clusterState.ts';
 import { barred, runChecks } from '../../../../core/findings/native/findings.ts';
 import type { LogId } from '../../../../core/ids.ts';
@@ -14,6 +14,7 @@ import { intervals, listOf, plural } from '../../../../core/text.ts';
 import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
 import { withArchivesRead } from '../../../../engines/native/observe/archives.ts';
 import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
+import { assertOwnRepository, readRequirements } from '../../../../engines/native/observe/ownRepository.ts';
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import { assertRestoreFits } from '../../../../engines/native/restore/installArchives.ts';
 import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
@@ -198,6 +199,10 @@ export async function observeAndPlan(
     barred: barred(state, findings),
     acceptLoss,
   });
-  if (plan.decision === 'apply') assertRestoreFits(plan, register, state.observation.registerLimit);
+  if (plan.decision !== 'apply') return plan;
+  assertRestoreFits(plan, register, state.observation.registerLimit);
+  // The restore would assign a new id.
+  if (repositoryId === null)
+    assertOwnRepository(archive.repository, undefined, await readRequirements(cluster), NOTHING_CHANGED);
   return plan;
 }
