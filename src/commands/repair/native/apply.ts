@@ -43,6 +43,8 @@ type Input = Applying<RepairPlan> & Pick<LogRepairInput, 'onRestored'>;
 /** The context of the steps of one log. */
 type LogInput = Input & LogRepairInput;
 
+const DELETE_DISCARDED = 'delete the discarded copies';
+
 /** A failure of one server or log is part of the result; any other error ends the run. */
 export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairResult> {
   const failed: { step: string; message: string }[] = [];
@@ -113,12 +115,14 @@ export function repairSteps(plan: Draft<RepairPlan>): Procedure<Input, RepairRes
       // This frees the space for the new copies.
       discarded.length > 0 &&
         tolerant<Input>({
-          name: 'delete the discarded copies',
+          name: DELETE_DISCARDED,
           describe: `Delete the copies of ${logsText(discarded)} that a restore gave up when it lost a server.`,
           run: async ({ cluster }) => {
             const registers = [...(await readAllRegisters(cluster))];
             const planned = new Set(discarded);
-            await dropDiscardedAttempts(cluster, new Map(registers.filter(([id]) => planned.has(id))));
+            const chosen = new Map(registers.filter(([id]) => planned.has(id)));
+            const message = await dropDiscardedAttempts(cluster, chosen);
+            if (message !== undefined) failed.push({ step: DELETE_DISCARDED, message });
           },
         }),
       { inner: plan.logs.flatMap(logSteps), run: repairLogs },

@@ -1,4 +1,4 @@
-import { DrError, ignoreDrError } from '../../../core/errors.ts';
+import { DrError } from '../../../core/errors.ts';
 import type { LogId, LogletId, ServerId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
 import type { Descriptor } from '../../../core/native/descriptor.ts';
@@ -29,24 +29,36 @@ export async function dropLeftovers(
     return { ok: true, value };
   });
   const { generation = FIRST_GENERATION } = await probeServers(cluster, cluster.clusterId);
-  for (const { serverId, logletId } of valuesIn(inventories).flat()) {
-    const replies = await askAll(cluster.logServers, [serverId], (server) =>
-      server.drop(generation, logletId),
-    );
-    if (valuesIn(replies).length > 0) continue;
+  const failures: string[] = [];
+  for (const copies of valuesIn(inventories))
+    for (const { serverId, logletId } of copies) {
+      const replies = await askAll(cluster.logServers, [serverId], (server) =>
+        server.drop(generation, logletId),
+      );
+      if (valuesIn(replies).length > 0) continue;
+      // Each further request to this server could wait for a timeout.
+      failures.push(describeReplies(replies));
+      break;
+    }
+  if (failures.length > 0)
     throw new DrError('E_UNREACHABLE', {
-      message: `The entries of an abandoned restore could not be deleted: ${describeReplies(replies)}.`,
-      hint: 'Start that server, and run the command again.',
+      message: `The entries that a restore has given up could not be deleted: ${failures.join(', ')}.`,
+      hint: 'Start those servers, and run the command again.',
     });
-  }
 }
 
-/** A server that is unreachable now keeps its copies until a repair deletes them. */
+/** A server that fails keeps its copies until a repair deletes them. Returns the failure as a sentence. */
 export async function dropDiscardedAttempts(
   cluster: Cluster,
   registers: ReadonlyMap<LogId, Chain | undefined>,
-): Promise<void> {
+): Promise<string | undefined> {
   const isDiscarded = ({ logId }: Descriptor, copy: LogletState): boolean =>
     isDiscardedAttempt(copy, registers.get(logId));
-  await ignoreDrError(() => dropLeftovers(cluster, isDiscarded), 'E_UNREACHABLE');
+  try {
+    await dropLeftovers(cluster, isDiscarded);
+    return undefined;
+  } catch (error) {
+    if (error instanceof DrError && error.code === 'E_UNREACHABLE') return error.message;
+    throw error;
+  }
 }

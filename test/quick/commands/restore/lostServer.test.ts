@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../../../src/commands/assess/native.ts';
+import { PortError } from '../../../../src/core/errors.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
 import { texts } from '../../../support/cluster.ts';
@@ -150,3 +151,19 @@ test.each([{}, { appendFirst: true }])(
     expect(await site.advice()).toBe('vlog-dr repair');
   },
 );
+
+test('a server that cannot delete its discarded copy is reported, and does not stop the others', async () => {
+  const site = await RestoredSite.withHistory();
+  site.lose();
+  await site.killRestore('latest', 'compareAndSet');
+  wipe(site.world, 's2');
+  const drop = () => Promise.reject(new PortError('unavailable', { subject: 'drop', message: 'EIO' }));
+  const wrap = (port) => (port === site.world.server('s1') ? withMethods(port, { drop }) : port);
+  await site.apply(await site.plan(), wrap);
+  expect.soft(await readRestoredTails(site, ['s1', 's3'])).toEqual([[7n, 7n], [7n]]);
+  expect.soft(site.world.warnings.join()).toMatch(/could not be deleted: s1 does not answer/);
+  expect((await repair(site.open(wrap).cluster)).failed).toEqual([
+    { step: 'delete the discarded copies', message: expect.stringContaining('s1 does not answer') },
+  ]);
+  expect(await repair(site.open().cluster)).toMatchObject({ failed: [], again: false });
+});

@@ -32,7 +32,7 @@ export const SITE_MUTATIONS: readonly Mutation[] = [
   mutation(
     'a restore keeps the copies that it has given up',
     'await dropDiscardedAttempts(request.cluster, await readAllRegisters(request.cluster));',
-    '',
+    'undefined;',
   ),
   mutation('a request gets only its ordinary attempts', 'failures >= UNRELIABLE.attempts', 'true'),
   mutation('a repair keeps discarded copies', '...(discarded.length > 0 && { discarded }),', ''),

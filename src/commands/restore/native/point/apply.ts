@@ -234,7 +234,11 @@ export function restoreSteps(plan: Draft<RestorePointPlan>): Procedure<PointAppl
       const openAll = async (goal: RefillGoal): Promise<void> => {
         const request = toRefill(input, goal);
         await refillLogs(request, closed, ({ logId }, refill) => refill(logId));
-        await dropDiscardedAttempts(request.cluster, await readAllRegisters(request.cluster));
+        const failure = await dropDiscardedAttempts(request.cluster, await readAllRegisters(request.cluster));
+        if (failure !== undefined)
+          request.cluster.reporter.warn(
+            `${failure} The restore continues. Run \`vlog-dr repair --apply\` afterwards.`,
+          );
       };
       if (appendFirst) return await openAll((await attaches(input)) ? 'attach' : 'open');
       // The backups of a copy must not depend on production, which prunes without regard to them.
