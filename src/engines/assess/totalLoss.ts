@@ -13,6 +13,7 @@ import type { ClusterState } from '../../core/findings/native/clusterState.ts';
 import type { ClusterId } from '../../core/ids.ts';
 import { formatTime } from '../../core/moment.ts';
 import type { Restore } from '../../core/native/lineage/lineage.ts';
+import { isReplacing } from '../../core/native/lineage/lineage.ts';
 import type { RestoreState } from '../../core/native/restoreState.ts';
 import { logsText } from '../../core/text.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
@@ -125,20 +126,19 @@ export async function assessReplacement(
   { restore, isThorough }: { readonly restore: RestoreState | undefined; readonly isThorough: boolean },
 ): Promise<Finding[]> {
   if (archive === undefined || observation.registers.length === 0) return [];
-  const replacement =
-    (await findReplacement(archive)) ?? (isThorough && (await findEarlierReplacement(archive)));
+  const replacement = (await findReplacement(archive)) ?? (isThorough && (await inferReplacement(archive)));
   if (replacement) return [reportReplacement(replacement)];
   if (!isThorough || !restore?.replaces.length) return [];
   return isDemoted(await unlessSigned(listRecords(archive.repository, archive.clusterId))) ? [DEMOTED] : [];
 }
 
-/** Releases up to 0.6.0 did not record replacements, so they must be derived from the clusters' backups. */
-async function findEarlierReplacement({
-  repository,
-  clusterId,
-}: ArchiveLocation): Promise<Restore | undefined> {
+/**
+ * Derives a replacement from the clusters' backups, as a restore does. Releases up to 0.6.0 did not record
+ * replacements, and the record of a restore's end may be lost.
+ */
+async function inferReplacement({ repository, clusterId }: ArchiveLocation): Promise<Restore | undefined> {
   const mayReplace = ({ intent, source, formerId }: Origin): boolean =>
-    intent === undefined && [source, formerId].includes(clusterId);
+    intent === undefined ? [source, formerId].includes(clusterId) : isReplacing(intent, clusterId);
   if (!(await readOrigins(repository)).some(mayReplace)) return undefined;
   const { lineage } = await ClusterHistories.read(repository);
   return lineage.listDirectReplacements(clusterId).at(-1);

@@ -663,3 +663,14 @@ test('a time at which only a passed-over cluster was in use needs a choice', asy
   expect((await site.plan(early)).decision).toBe('apply');
   expect(await site.restore(time, { from: between })).toBe('ab');
 });
+
+test('`assess` reports a replacement that has run, even if the record of its end is lost', async () => {
+  const { site } = await production();
+  const moved = await site.beside();
+  await moved.restore();
+  await moved.archive('n');
+  const [newest] = await listRecords(site.world.repository, moved.configured);
+  expect(newest.kind).toBe('replacement');
+  await site.world.repository.delete(newest.key);
+  expect(await site.codes()).toContain('RESTORED_ELSEWHERE');
+});
