@@ -27,7 +27,16 @@ export function countConfiguredCopies(
       answer.kind === 'answered' &&
       answer.status.room === undefined,
   );
-  return Math.min(nodesetSize, Math.floor(usable.length / replicaGroups(info.nodeset).length));
+  return countPossibleCopies(nodesetSize, usable.length, info.nodeset);
+}
+
+/** The number of copies of each stripe that `nodesetSize` asks for, as far as this many servers can hold them. */
+export function countPossibleCopies(
+  nodesetSize: number,
+  servers: number,
+  nodeset: readonly NodesetMember[],
+): number {
+  return Math.min(nodesetSize, Math.floor(servers / replicaGroups(nodeset).length));
 }
 
 /** An archived segment does not record that it was on an ensemble. */

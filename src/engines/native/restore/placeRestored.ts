@@ -1,7 +1,8 @@
 import { attempt, isPortError, NOTHING_CHANGED, refusal } from '../../../core/errors.ts';
+import { countPossibleCopies, findSmallestGroup } from '../../../core/findings/native/configuredCopies.ts';
 import type { LogId } from '../../../core/ids.ts';
 import { logletId } from '../../../core/ids.ts';
-import { lastSegment } from '../../../core/native/chain.ts';
+import { lastSegment, type Segment } from '../../../core/native/chain.ts';
 import { isOnEnsemble } from '../../../core/native/ensemble.ts';
 import { describeFullDisks } from '../../../core/native/restorePoint.ts';
 import { metaStoreFailed } from '../../../log/client/chainView.ts';
@@ -36,14 +37,16 @@ export async function listNarrowLogs(
   { metaStore, logServers, ensemble, policy }: Cluster,
   logs: readonly { readonly logId: LogId }[],
 ): Promise<LogId[]> {
-  const wanted = Math.min(policy.nodesetSize, logServers.size - (ensemble === undefined ? 0 : 1));
+  // Unlike in `assess`, unreachable servers count, because the warning asks the operator to bring them back.
+  const servers = logServers.size - (ensemble === undefined ? 0 : 1);
+  const isNarrow = ({ nodeset, copies = [] }: Segment): boolean =>
+    findSmallestGroup([...nodeset, ...copies]).length <
+    countPossibleCopies(policy.nodesetSize, servers, nodeset);
   const chains = await eachLog(logs, ({ logId }) => metaStore.get(logId));
   return chains.flatMap((chain) => {
     if (chain === undefined) return [];
     const ends = [...chain.segments.filter(({ index }) => index === 0), lastSegment(chain)];
-    return ends.some((segment) => !isOnEnsemble({ segment }) && segment.nodeset.length < wanted)
-      ? [chain.logId]
-      : [];
+    return ends.some((segment) => !isOnEnsemble({ segment }) && isNarrow(segment)) ? [chain.logId] : [];
   });
 }
 

@@ -1,9 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { assess } from '../../../../src/commands/assess/native.ts';
 import { PortError } from '../../../../src/core/errors.ts';
+import { listNarrowLogs } from '../../../../src/engines/native/restore/placeRestored.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
-import { texts } from '../../../support/cluster.ts';
+import { LOG, texts } from '../../../support/cluster.ts';
 import { applied, planned } from '../../../support/recovery.ts';
 import { repair, wipe } from '../../../support/repairs.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
@@ -166,4 +167,13 @@ test('a server that cannot delete its discarded copy is reported, and does not s
     { step: 'delete the discarded copies', message: expect.stringContaining('s1 does not answer') },
   ]);
   expect(await repair(site.open().cluster)).toMatchObject({ failed: [], again: false });
+});
+
+test('the warning about too few copies counts those that a repair has added', async () => {
+  const { site } = await restoreWithOutage({ awayMs: Infinity });
+  const { cluster } = site.open();
+  expect(await listNarrowLogs(cluster, [{ logId: LOG }])).toEqual([LOG]);
+  site.world.server('s2').restart();
+  await repair(cluster);
+  expect(await listNarrowLogs(cluster, [{ logId: LOG }])).toEqual([]);
 });
