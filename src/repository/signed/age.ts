@@ -1,6 +1,6 @@
 import type { Decrypter } from 'age-encryption';
 import { toBuffer } from '../../core/codec/common.ts';
-import { joinBuffers } from '../../system/largeObjects.ts';
+import { joinBuffers } from '../../system/buffers.ts';
 import { decryptPayload, encryptPayload, hasNativeCipher } from './agePayload.ts';
 
 /** The functions with which one machine encrypts and decrypts objects. */

@@ -1,5 +1,5 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
-import { joinBuffers } from '../../system/largeObjects.ts';
+import { joinBuffers } from '../../system/buffers.ts';
 import type { ListOptions } from '../keyRange.ts';
 import {
   type Locks,

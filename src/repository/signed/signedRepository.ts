@@ -1,6 +1,6 @@
 import { ignorePortError, PortError } from '../../core/errors.ts';
+import { joinBuffers } from '../../system/buffers.ts';
 import { TaskPool } from '../../system/concurrency.ts';
-import { joinBuffers } from '../../system/largeObjects.ts';
 import { isInRange, type KeyRange, type ListOptions } from '../keyRange.ts';
 import type { Signatures } from '../repository.ts';
 import {

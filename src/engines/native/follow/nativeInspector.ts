@@ -52,8 +52,6 @@ interface NativeInspectorOptions {
   readonly archiver?: Pick<Archiver, 'repair' | 'writer'> | undefined;
 }
 
-/** Entries that only another cluster still holds can be restored, but the follower should upload them again. */
-
 /**
  * Checks the newest snapshot of each log, the backed-up entries and the restore points of a native cluster.
  */

@@ -18,8 +18,8 @@ import {
   UploadPartCopyCommand,
 } from '@aws-sdk/client-s3';
 import { sha256 } from '../../../core/canonical.ts';
+import { joinBuffers } from '../../../system/buffers.ts';
 import { sha256InBackground } from '../../../system/hashing.ts';
-import { joinBuffers } from '../../../system/largeObjects.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.ts';
 import type { StoreFailure } from '../bucketFailures.ts';
