@@ -59,7 +59,7 @@ export async function planForLogs<P extends LogPlan>(
     readonly isAsRequested?: (last: Segment) => boolean;
   },
   options: Options<'seal' | 'reconfigure'>,
-  planOne: (cluster: Cluster, log: LogId, logs: readonly LogId[]) => Promise<P>,
+  planOne: (cluster: Cluster, log: LogId, known: readonly LogId[]) => Promise<P>,
 ): Promise<ExitCode> {
   const { names, kind, isAsRequested } = request;
   const { command } = kind;
@@ -69,9 +69,12 @@ export async function planForLogs<P extends LogPlan>(
   if (only !== undefined && named.length === 1)
     return finishPlan(app, connection, { plan: await planOne(cluster, only, named), kind }, options);
   const logServers = new Map([...cluster.logServers].map(([id, server]) => [id, askedOnce(server)]));
-  const { logs, unexamined } =
-    named.length > 0 ? { logs: named, unexamined: [] } : await selectLogs(cluster, command, isAsRequested);
-  const planned = await planEach(logs, (log) => planOne({ ...cluster, logServers }, log, logs));
+  // `--accept-loss all` may mean a log of that name which is no longer selected, so `planOne` gets every known log.
+  const { logs, known, unexamined } =
+    named.length > 0
+      ? { logs: named, known: named, unexamined: [] }
+      : await selectLogs(cluster, command, isAsRequested);
+  const planned = await planEach(logs, (log) => planOne({ ...cluster, logServers }, log, known));
   const plan = planSeveral({
     cluster: { id: cluster.clusterId, name: cluster.name },
     command,
@@ -127,7 +130,11 @@ export async function selectLogs(
   cluster: Cluster,
   verb: 'reconfigure' | 'seal',
   isAsRequested: (last: Segment) => boolean = () => true,
-): Promise<{ readonly logs: LogId[]; readonly unexamined: SeveralLogsPlan['unplanned'] }> {
+): Promise<{
+  readonly logs: LogId[];
+  readonly known: LogId[];
+  readonly unexamined: SeveralLogsPlan['unplanned'];
+}> {
   const { state, findings } = await judge(cluster);
   const asked = new Set(
     findings
@@ -146,7 +153,8 @@ export async function selectLogs(
     });
   const selected = new Set(logs);
   const others = state.logs.filter(({ logId }) => !selected.has(logId));
-  return { logs, unexamined: others.flatMap((log) => explainUnexamined(log, findings)) };
+  const known = state.logs.map(({ logId }) => logId);
+  return { logs, known, unexamined: others.flatMap((log) => explainUnexamined(log, findings)) };
 }
 
 /** A sequencer whose release is too old to be probed is only a note in `assess`, so it is not reported here. */

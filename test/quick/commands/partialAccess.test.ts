@@ -98,7 +98,7 @@ describe('a selection of all logs', () => {
 
   it('reports nothing in a healthy cluster', async () => {
     const { ops } = await start([], /./);
-    expect(await selectLogs(ops, 'reconfigure')).toEqual({ logs: [], unexamined: [] });
+    expect(await selectLogs(ops, 'reconfigure')).toMatchObject({ logs: [], unexamined: [] });
   });
 
   it('fails if the MetaStore cannot be read', async () => {

@@ -147,7 +147,7 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
       'The configuration names `partitionSnapshots`, ' +
         'but the nodes have no `worker.snapshots.destination`, so they cannot take snapshots.',
   );
-  const { needs, given } = planReadmissionConsents(readmit, request.acceptUnproven ?? []);
+  const { needs, given } = planReadmissionConsents(readmit, nodes, request.acceptUnproven ?? []);
   const named = (all: readonly ClusterNode[]) => all.map(({ id, name }) => ({ id: toServerId(id), name }));
   const located = ({ id, name, address }: ClusterNode) => ({ id: toServerId(id), name, address });
   const drained = drain.map((node) => ({
@@ -197,8 +197,12 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
 }
 
 /** A readmitted node counts towards proving that a record was never stored, which only its latest data can do. */
-function planReadmissionConsents(readmit: readonly ClusterNode[], typed: readonly string[]): Consents {
-  const names = readmit.map(({ name }) => name);
+function planReadmissionConsents(
+  readmit: readonly ClusterNode[],
+  nodes: readonly ClusterNode[],
+  typed: readonly string[],
+): Consents {
+  const names = [...nodes, ...readmit].map(({ name }) => name);
   const accepted = expandAll(typed, names);
   return planConsents(
     readmit.map(({ id, name }) => ({ kind: 'accept-unproven' as const, subject: name, id: toServerId(id) })),

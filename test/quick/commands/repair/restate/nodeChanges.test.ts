@@ -171,6 +171,14 @@ describe('readmitting a node that is marked as having lost its data', () => {
       { nodes: [node(1), node(2), { ...node(3), storageState }], directories: new Map([['n3', directory]]) },
     );
 
+  test('is not covered by the consent for another node that is named `all`', () => {
+    const nodes = [node(1), { ...node(2), name: 'all' }, { ...node(3), storageState: 'data-loss' }];
+    const directories = new Map([['n3', { nodeId: 3, fingerprint: 7n }]]);
+    expect(plan([1, 2], { readmit: ['n3'], acceptUnproven: ['all'] }, { nodes, directories })).toMatchObject({
+      decision: 'refuse',
+    });
+  });
+
   test('keeps its id if its directory holds its log-store', () => {
     expect(marked({ nodeId: 3, fingerprint: 7n })).toMatchObject({
       decision: 'apply',
