@@ -1,7 +1,7 @@
 import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { within, without } from '../../../core/archive.ts';
-import { flagsText, nextCommand, shellText } from '../../../core/commandLine.ts';
+import { flagsText, type NextCommand, nextCommand, shellText } from '../../../core/commandLine.ts';
 import { grouped } from '../../../core/compare.ts';
 import { toArguments } from '../../../core/consent.ts';
 import type { Interval, LogId } from '../../../core/ids.ts';
@@ -22,6 +22,7 @@ import {
 } from '../../../core/text.ts';
 import { fitsConfirmation } from '../../../plans/review.ts';
 import { abridge, actionsText, byLogs, elideSegments, MOST_IN_FULL } from '../../../plans/text.ts';
+import { adviseWholeRestore } from './advice.ts';
 import type { RebuildPlan } from './schema.ts';
 
 type Segment = LogPlan['segments'][number];
@@ -44,12 +45,13 @@ type Detail = 'summary' | 'picture' | 'full';
 export function rebuildLines(plan: RebuildPlan, detail: Detail): string[] {
   const isIdle = plan.logs.every(({ decision }) => decision !== 'install' && decision !== 'refuse');
   const isFull = detail === 'full';
+  const wholeRestore = adviseWholeRestore(plan);
   const unused = plan.rejectedEvidence.map((line) => `Not used: ${line}`);
   return [
     serversText(plan),
     ...(isFull ? truncateLines(unused) : abridge(unused, false)),
     ...(isFull || plan.logs.length <= MOST_IN_FULL
-      ? plan.logs.flatMap((log) => logText(log, detail))
+      ? plan.logs.flatMap((log) => logText(log, detail, wholeRestore))
       : ['', ...byLogs(plan.logs.map((log) => ({ logId: log.logId, text: briefText(log) })))]),
     ...missingText(plan),
     ...(isIdle ? ['', ...idleText(plan)] : actionsText(plan)),
@@ -89,7 +91,7 @@ function serversText({ servers }: RebuildPlan): string {
   return `Servers: ${texts.join('; ') || 'none'}`;
 }
 
-function logText(log: LogPlan, detail: Detail): string[] {
+function logText(log: LogPlan, detail: Detail, wholeRestore: NextCommand | undefined): string[] {
   const isFull = detail === 'full';
   const orphans = log.orphans.map(
     (orphan) => `  Set aside: loglet ${orphan.logletId} on ${names(orphan.servers)} (${orphan.because})`,
@@ -107,7 +109,7 @@ function logText(log: LogPlan, detail: Detail): string[] {
     ...(detail === 'summary' ? [] : pictureText(logPicture(log))),
     ...(isFull ? segmentsText(log.segments) : copiesText(log)),
     isFull && log.segments.length > 0 && `  ${END_PROOFS[log.endProof]}`,
-    ...lossText(log),
+    ...lossText(log, wholeRestore),
     ...abridge(orphans, isFull),
     ...sidesText(log),
     ...abridge(abandoned, isFull),
@@ -248,7 +250,8 @@ function ended(all: readonly Interval[]) {
   return all.flatMap(({ from, to }) => (to === undefined ? [] : [{ from, to }]));
 }
 
-function lossText(log: LogPlan): string[] {
+function lossText(log: LogPlan, wholeRestore: NextCommand | undefined): string[] {
+  const instead = wholeRestore === undefined ? '' : `\`${wholeRestore}\` instead of this rebuild, or `;
   const { safe, unknownOutcomeResolved: retained } = log.loss;
   const { gone, silent, unknown } = lossesOf(log);
   return listOf(
@@ -261,7 +264,7 @@ function lossText(log: LogPlan): string[] {
       `  The repository has entries up to ${log.restorableTo}. After the rebuild, \`${nextCommand('restore', log.logId)}\` brings back those that it holds.`,
     log.outsideChainTo !== undefined &&
       `  The repository has entries up to ${log.outsideChainTo} in a loglet that this chain lacks. Only a restore to a moment brings them back: ` +
-        `\`vlog-dr restore --to latest\` instead of this rebuild, or afterwards under a new name, as \`${nextCommand('restore', log.logId)}\` explains.`,
+        `${instead}after the rebuild under a new name, as \`${nextCommand('restore', log.logId)}\` explains.`,
   );
 }
 

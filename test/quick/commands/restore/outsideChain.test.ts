@@ -44,6 +44,15 @@ test('a rebuild whose chain lacks backed-up entries leads to the restore that ha
   expect(await site.restore()).toBe('abcd');
 });
 
+test('a rebuild does not advise a whole restore while a server is unreachable', async () => {
+  const site = await loseNewestSnapshots('a', 'b');
+  const render = async () => rebuildKind.text(await planned(site.open().cluster), {});
+  expect(await render()).toContain('restore --to latest');
+  site.world.server('s3').kill();
+  expect(await render()).toContain('in a loglet that this chain lacks');
+  expect(await render()).not.toContain('restore --to latest');
+});
+
 test.each([[['a', 'b']], [[]]])(
   'the restore of one log leads to the entries that its chain lacks, after %j',
   async (first) => {
