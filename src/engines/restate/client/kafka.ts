@@ -12,7 +12,7 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { isPortError, messageOf, PortError } from '../../../core/errors.ts';
 import { INPUT_LIMITS, toClause, tooLarge } from '../../../core/limits.ts';
 import type { KafkaPartition, KafkaTopic } from '../../../core/restate/application/kafkaSearch.ts';
-import { readText } from '../../../system/input.ts';
+import { readSecretFile } from '../../../system/input.ts';
 import { systemClock } from '../../../system/machine.ts';
 import type { Clock } from '../../../system/ports.ts';
 import { backOffMs, retry, type Schedule } from '../../../system/retry.ts';
@@ -193,7 +193,7 @@ async function readSecurity(properties: Properties): Promise<Security> {
   const protocol = properties['security.protocol']?.toLowerCase() ?? 'plaintext';
   return omitUndefined({
     sasl: protocol.startsWith('sasl') ? readLogin(properties) : undefined,
-    ssl: protocol.endsWith('ssl') ? await readTlsOptions(properties) : undefined,
+    ssl: protocol.endsWith('ssl') ? readTlsOptions(properties) : undefined,
   });
 }
 
@@ -209,19 +209,27 @@ function readLogin(properties: Properties): SASLOptions {
   };
 }
 
+function readPemFile(file: string): string {
+  try {
+    return readSecretFile(file);
+  } catch (cause) {
+    throw new Error(`cannot read ${file}: ${messageOf(cause)}`, { cause });
+  }
+}
+
 /** A file that the properties name must have the same path on this machine as on the nodes. */
-async function readTlsOptions(properties: Properties): Promise<ConnectionOptions> {
-  const readPem = async (name: string): Promise<string | undefined> => {
+function readTlsOptions(properties: Properties): ConnectionOptions {
+  const readPem = (name: string): string | undefined => {
     const file = properties[`ssl.${name}.location`];
     // With `probe`, librdkafka uses the certificates of the system.
     const hasFile = file !== undefined && file !== 'probe';
-    return properties[`ssl.${name}.pem`] ?? (hasFile ? await readText(file) : undefined);
+    return properties[`ssl.${name}.pem`] ?? (hasFile ? readPemFile(file) : undefined);
   };
   const skipsHostName = properties['ssl.endpoint.identification.algorithm'] === 'none';
   return omitUndefined({
-    ca: await readPem('ca'),
-    cert: await readPem('certificate'),
-    key: await readPem('key'),
+    ca: readPem('ca'),
+    cert: readPem('certificate'),
+    key: readPem('key'),
     passphrase: properties['ssl.key.password'],
     rejectUnauthorized: properties['enable.ssl.certificate.verification'] !== 'false',
     checkServerIdentity: skipsHostName ? () => undefined : undefined,

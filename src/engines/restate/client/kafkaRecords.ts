@@ -3,6 +3,7 @@ import { unzip } from 'node:zlib';
 import kafkajs, { type Cluster } from 'kafkajs';
 import snappyCodec from 'kafkajs-snappy';
 import lz4 from 'lz4js';
+import { sumBy } from '../../../core/compare.ts';
 import { assertInflatable, INPUT_LIMITS } from '../../../core/limits.ts';
 import { type Fingerprint, hashContent } from '../../../core/restate/application/receivedEvents.ts';
 import { inflate } from '../format/zstandard.ts';
@@ -19,14 +20,45 @@ CompressionCodecs[CompressionTypes.GZIP] = () => ({
   decompress: (bytes: Buffer) =>
     promisify(unzip)(bytes, { maxOutputLength: INPUT_LIMITS.inflatedBlockBytes }),
 });
-// Snappy needs no limit of its own, because it cannot expand data more than 22 times.
-CompressionCodecs[CompressionTypes.Snappy] = snappyCodec;
+const snappy = snappyCodec();
+CompressionCodecs[CompressionTypes.Snappy] = () => ({
+  ...snappy,
+  decompress: async (bytes: Buffer) => {
+    assertInflatable(sumBy(listSnappyBlocks(bytes), readSnappySize));
+    return await snappy.decompress(bytes);
+  },
+});
 CompressionCodecs[CompressionTypes.LZ4] = toCodec((bytes) => {
   // The library's types omit this result.
   assertInflatable(Number(lz4.decompressBound(bytes)));
   return lz4.decompress(bytes);
 });
 CompressionCodecs[CompressionTypes.ZSTD] = toCodec(inflate);
+
+const XERIAL_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
+const XERIAL_HEADER_BYTES = 16;
+
+/** Java's producers write a header, and then each block after its length. Other producers write a single block. */
+function listSnappyBlocks(bytes: Buffer): Buffer[] {
+  if (!bytes.subarray(0, XERIAL_MAGIC.length).equals(XERIAL_MAGIC)) return [bytes];
+  const blocks: Buffer[] = [];
+  for (let at = XERIAL_HEADER_BYTES; at + 4 <= bytes.length; ) {
+    const end = at + 4 + bytes.readUInt32BE(at);
+    blocks.push(bytes.subarray(at + 4, end));
+    at = end;
+  }
+  return blocks;
+}
+
+/** A block begins with its decompressed size as a varint. The library allocates that size before it reads further. */
+function readSnappySize(block: Buffer): number {
+  let size = 0;
+  for (const [index, byte] of block.subarray(0, 5).entries()) {
+    size += (byte & 0x7f) * 128 ** index;
+    if (byte < 0x80) break;
+  }
+  return size;
+}
 
 interface Fetched {
   readonly lastStableOffset: string;

@@ -1,8 +1,12 @@
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import kafkajs from 'kafkajs';
 import lz4 from 'lz4js';
 import '../../../../../src/engines/restate/client/kafkaRecords.ts';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { useTopic } from '../../../../../src/engines/restate/client/kafka.ts';
 import { readFlexbuffer } from '../../../../../src/engines/restate/format/flexbufferReader.ts';
 import { parseExactJson } from '../../../../../src/engines/restate/format/flexbuffers.ts';
 import { frameUncompressed, inflate } from '../../../../../src/engines/restate/format/zstandard.ts';
@@ -56,4 +60,31 @@ test("decompresses a batch of Kafka's events only up to the limit", async () => 
   expect(codec.decompress(frame)).toHaveLength(mebibyte.length);
   const [head, block, end] = [frame.subarray(0, 7), frame.subarray(7, -4), frame.subarray(-4)];
   expect(() => codec.decompress(Buffer.concat([head, ...Array(257).fill(block), end]))).toThrow('256 MiB');
+});
+
+test('checks the sizes that Snappy blocks claim before it decompresses them', async () => {
+  const codec = kafkajs.CompressionCodecs[kafkajs.CompressionTypes.Snappy]();
+  const frame = (...blocks: Buffer[]) =>
+    Buffer.concat([
+      Buffer.from('82534e41505059000000000100000001', 'hex'),
+      ...blocks.flatMap((block) => [Buffer.of(0, 0, 0, block.length), block]),
+    ]);
+  const small = await codec.compress({ buffer: Buffer.from('event') });
+  expect(String(await codec.decompress(small))).toBe('event');
+  expect(String(await codec.decompress(frame(small, small)))).toBe('eventevent');
+  const claiming = (mebibytes: number) =>
+    Buffer.of(0x80, 0x80, 0x80, 0x80 | ((mebibytes / 2) & 0x7f), mebibytes >> 8);
+  await expect(codec.decompress(claiming(258))).rejects.toThrow('256 MiB');
+  await expect(codec.decompress(frame(claiming(256), small))).rejects.toThrow('256 MiB');
+});
+
+test('refuses a certificate for Kafka that exceeds the limit for secrets', async () => {
+  const dir = await mkdtemp(join(tmpdir(), 'vlog-dr-'));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  const file = join(dir, 'ca.pem');
+  await writeFile(file, Buffer.alloc(4 * 2 ** 20 + 1, 'a'));
+  const properties = { 'security.protocol': 'ssl', 'ssl.ca.location': file };
+  await expect(useTopic({ brokers: '', group: 'g', topic: 't' }, properties, () => {})).rejects.toThrow(
+    /ca\.pem.*4 MiB/,
+  );
 });
