@@ -22,6 +22,7 @@ import {
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
 import { toPrefix } from '../../../repository/native/inheritance/record.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
+import { findFirstUsed } from '../../../repository/native/resolve/earlierParts.ts';
 import { type Need, narrowNeed, toWholeNeed } from '../../../repository/native/resolve/needs.ts';
 import { Resolver } from '../../../repository/native/resolve/resolver.ts';
 import type { PointNeeds } from '../../../repository/native/resolve/retained.ts';
@@ -165,10 +166,8 @@ async function listTrimmed(
   ];
   const remaining = named.filter((need) => need.logletId === logletId && need.to > from);
   if (trimmed.length === 0 || (trimmed.length === objects.length && remaining.length === 0)) return trimmed;
-  const kept = new Set(await resolver.listPartsBefore({ logId, logletId }, from, remaining));
-  return trimmed.filter(
-    (object) => !kept.has(objectKey(resolver.archive.clusterId, logId, logletId, object)),
-  );
+  const firstUsed = await findFirstUsed(resolver, { logId, logletId }, from, remaining);
+  return trimmed.filter(({ to }) => to <= firstUsed);
 }
 
 /** Inherited objects are deleted with the backups of their own cluster. Returns `undefined` if the loglet has none. */

@@ -1,8 +1,7 @@
 import type { DataObject, Span } from '../../../core/archive.ts';
 import { coverageOf, holds, within, without } from '../../../core/archive.ts';
-import { largest } from '../../../core/compare.ts';
 import { attempt, ignorePortError, isPortError, type PortError } from '../../../core/errors.ts';
-import type { LogId, LogletId, Position } from '../../../core/ids.ts';
+import type { LogId, LogletId } from '../../../core/ids.ts';
 import type { Entry } from '../../../core/native/chain.ts';
 import type { LogletLocation } from '../../../core/native/inheritance.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
@@ -182,25 +181,6 @@ export class Resolver {
         for (const one of (await this.#list(holder)).listWithTwins(holder, object))
           keys.push(locateObject(holder, one));
     return keys;
-  }
-
-  /**
-   * A lost or damaged object can be assembled only as a whole. If it begins before `start`, a read from there needs earlier
-   * objects too, and this lists their keys. It downloads an object only if there are such parts of it.
-   */
-  async listPartsBefore(loglet: LogletRef, start: Position, needs: readonly Need[]): Promise<string[]> {
-    const own = this.#locate(loglet);
-    const objects = await this.#listUsable(own);
-    const hasEarlierPart = (outer: DataObject): boolean =>
-      start < outer.to && objects.some(({ to }) => outer.from < to && to <= start);
-    const resolutions = await TaskPool.each(needs, PARALLEL_CHECKS, (need) => {
-      const from = largest(need.from, start);
-      return this.resolve({ ...need, from, to: from + 1n });
-    });
-    const unusable = resolutions.flatMap(({ lost }) => lost).filter(hasEarlierPart);
-    for (const object of objects.filter(hasEarlierPart))
-      if (!(await this.archive.isIntact(own.logId, own.logletId, object))) unusable.push(object);
-    return (await TaskPool.each(unusable, 1, (one) => this.#assembler.listSourceKeys(own, one))).flat();
   }
 
   /** Returns the entries of a piece of this need. If they cannot be read anywhere, it throws the piece's error. */
