@@ -23,6 +23,8 @@ export interface ObservedCluster extends ClusterProgress {
   readonly name: string | undefined;
   /** It has a moment or a restore point. */
   readonly hasCuts: boolean;
+  /** For the clusters of `listRecentlyReplaced`: the time of the newest chain snapshot that its restored point lacks. */
+  readonly lastChainAt?: number;
 }
 
 /** The native clusters of a repository, as they matter to a destination. */
@@ -126,20 +128,36 @@ function chooseByRecords(observed: HistoryObservation): ClusterId[] {
   // Repeating the command that made a copy refreshes it.
   if (destination.asCopy && originals.length > 0) return originals;
   // A rehearsal may have left its id in the configuration of production.
-  const continued = filterRestorable(observed, listRunningBeside(observed, configured));
-  return [...originals.filter(isNamed), ...continued, ...listOwn(observed)];
+  return [...originals.filter(isNamed), ...listStillRunning(observed), ...listOwn(observed)];
 }
 
 /**
- * Lists the clusters that the configured one has replaced, but that were backed up after its restore. That restore may have been
- * a rehearsal with production's only configuration, unless its cluster has outlived them by a week.
+ * Lists the clusters that the configured one has replaced, and has not outlived by a week. Its restore may have been a
+ * rehearsal with production's only configuration.
  */
-function listRunningBeside({ lineage, clusters }: HistoryObservation, configured: ClusterId): ClusterId[] {
+export function listRecentlyReplaced(observed: HistoryObservation): ClusterId[] {
+  const { lineage, clusters } = observed;
+  const configured = findConfigured(observed);
+  if (configured === undefined) return [];
   const findLastAt = (id: ClusterId): number => clusters.get(id)?.lastAt ?? 0;
   const restoredAt = lineage.findRestore(configured)?.restoredAt ?? 0;
   return lineage
     .listAllReplaced(configured)
-    .filter((id) => findLastAt(id) > restoredAt && isNewCluster(findLastAt(id), findLastAt(configured)));
+    .filter((id) => clusters.get(id)?.hasCuts)
+    .filter((id) => isNewCluster(Math.max(restoredAt, findLastAt(id)), findLastAt(configured)));
+}
+
+function listStillRunning(observed: HistoryObservation): ClusterId[] {
+  return listRecentlyReplaced(observed).filter((id) => hasRunSince(observed, id));
+}
+
+/** Whether anything of a replaced cluster was backed up after every restore that has replaced it. */
+function hasRunSince({ lineage, clusters }: HistoryObservation, id: ClusterId): boolean {
+  const { lastAt = 0, entries = 0n, lastChainAt = 0 } = clusters.get(id) ?? {};
+  return lineage.listDirectReplacements(id).every(({ replaces, restoredAt }) => {
+    const then = replaces.find(({ clusterId }) => clusterId === id);
+    return lastAt > (then?.lastAt ?? 0) || entries > (then?.entries ?? entries) || lastChainAt > restoredAt;
+  });
 }
 
 /** Finds the cluster that the configuration stands for. An unfinished restore has not changed that. */
@@ -248,7 +266,9 @@ export function listReplaced(observed: HistoryObservation, history: ClusterId): 
     [...lineage.listAllReplacements(history), ...offered],
     clusters,
   );
-  const replaced = new Set(isOwn || hasSameName ? [history, ...passedOver, ...own] : own);
+  const replaced = new Set(
+    isOwn || hasSameName ? [history, ...passedOver, ...listStillRunning(observed), ...own] : own,
+  );
   return [...replaced].filter((id) => destination.isLost || id !== destination.clusterId);
 }
 
@@ -262,8 +282,7 @@ export function listToMeasure(observed: HistoryObservation): ClusterId[] {
   const isConsidered = (id: ClusterId): boolean => {
     if (configured === undefined || id === configured) return true;
     if (destination.from !== undefined && id.startsWith(destination.from.toLowerCase())) return true;
-    if (lineage.listConnected(configured).includes(id))
-      return listRunningBeside(observed, configured).includes(id);
+    if (lineage.listConnected(configured).includes(id)) return listRecentlyReplaced(observed).includes(id);
     const mayCompete = clusters.get(id)?.name === destination.name || lineage.findRestore(id)?.undeclared;
     return Boolean(mayCompete) || lineage.listOriginals(configured).includes(id);
   };

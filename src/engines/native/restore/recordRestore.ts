@@ -243,9 +243,10 @@ export async function declareProduction(cluster: Cluster): Promise<Declaration> 
   const own = lineage.findRestore(clusterId);
   const connected = lineage.listConnected(lineage.findOriginal(clusterId) ?? clusterId);
   const replaced = await after.filterCandidates(connected.filter((id) => id !== clusterId));
-  if (own !== undefined && (replaced.length > 0 || !own.isFinished)) {
-    const all = [...own.replaces, ...(await after.listProgress(replaced))];
-    await rewrite(after, own, [...new Map(all.map((one) => [one.clusterId, one])).values()]);
+  if (own !== undefined && (replaced.length > 0 || !own.isFinished || own.intent !== undefined)) {
+    // The decision also covers what the replaced clusters have backed up since the restore.
+    const all = new Set([...own.replaces.map((one) => one.clusterId), ...replaced]);
+    await rewrite(after, own, await after.listProgress([...all]));
   }
   await recordDeclaration({ repository, clusterId });
   return { copies: copies.map((restore) => restore.clusterId), replaced };

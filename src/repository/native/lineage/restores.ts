@@ -2,17 +2,22 @@ import type { Span } from '../../../core/archive.ts';
 import { largest } from '../../../core/compare.ts';
 import { DrError } from '../../../core/errors.ts';
 import type { ClusterId, LogId, Position } from '../../../core/ids.ts';
+import { compareMoments } from '../../../core/native/generation.ts';
 import type { ClusterProgress } from '../../../core/native/lineage/lineage.ts';
 import { isReplacing } from '../../../core/native/lineage/lineage.ts';
+import { TaskPool, toArray } from '../../../system/concurrency.ts';
 import type { Repository } from '../../repository.ts';
 import { RestorePoints } from '../../restorePoints.ts';
 import { LogArchive } from '../data/logArchive.ts';
 import type { ArchiveLocation, Period } from '../moments/periods.ts';
 import { listRecentPeriods } from '../moments/periods.ts';
+import { findLastSnapshot, refsByLog } from '../snapshots/read.ts';
 import { readLinks } from './graph.ts';
 import type { Origin, RecordedOrigin, RecordRef } from './origins.ts';
 
 /** Reads the restores of native clusters, and measures their backups (protocol §10). */
+
+const PARALLEL_READS = 32;
 
 type LogEnds = Origin['logs'];
 
@@ -68,6 +73,17 @@ export async function findLastCutTime(location: ArchiveLocation, known?: Period[
   const points = await new RestorePoints(location.repository).list(location.clusterId);
   const periods = known ?? (await listRecentPeriods(location));
   return periods.reduce((newest, period) => Math.max(newest, period.lastAt), points.at(-1)?.at ?? 0);
+}
+
+/** Returns the time of a cluster's newest chain snapshot, or 0. It reads only the chains that are newer than those of `known`. */
+export async function findLastChainTime(location: ArchiveLocation, known: LogEnds): Promise<number> {
+  const chains = new Map(known.map(({ logId, chain }) => [logId, chain]));
+  const changed = (await toArray(refsByLog(location))).filter(([logId, refs]) => {
+    const [before, newest] = [chains.get(logId), refs.at(-1)];
+    return before === undefined || (newest !== undefined && compareMoments(newest, before) > 0);
+  });
+  const newest = await TaskPool.each(changed, PARALLEL_READS, ([, refs]) => findLastSnapshot(location, refs));
+  return newest.reduce((latest, snapshot) => Math.max(latest, snapshot?.takenAt ?? 0), 0);
 }
 
 export function sumEnds(logs: LogEnds): bigint {

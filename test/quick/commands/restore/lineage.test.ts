@@ -5,14 +5,16 @@ import { clusterId } from '../../../../src/core/ids.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { listClusters } from '../../../../src/engines/clusters/storedClusters.ts';
 import { AmbiguousHistory } from '../../../../src/engines/common/ambiguousHistory.ts';
+import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
+import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
 import { previewLatest } from '../../../../src/engines/native/restore/choosePoint.ts';
 import { declareProduction } from '../../../../src/engines/native/restore/recordRestore.ts';
 import { listRecords } from '../../../../src/repository/native/lineage/origins.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
-import { CLUSTER_ID, TestCluster } from '../../../support/cluster.ts';
+import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../../support/cluster.ts';
 import { admit } from '../../../support/repairs.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
@@ -127,6 +129,7 @@ describe("after a rehearsal without --as-copy has written its id into production
     ['has outlived the rehearsal', ['c'], [], 'abc'],
     ['was idle, and has outlived the rehearsal', [], [], 'ab'],
     ['ran beside the rehearsal until the loss', ['c'], ['u'], 'abc'],
+    ['was idle beside the rehearsal until the loss', [], ['u'], 'ab'],
   ])('a restore asks if production %s', async (_, entries, testEntries, expected) => {
     const { site, rehearsal } = await rehearse();
     await site.archive(...entries);
@@ -141,6 +144,26 @@ describe("after a rehearsal without --as-copy has written its id into production
     expect(await rehearsal.restore()).toBe(`${expected}d`);
   });
 
+  test.each([
+    [
+      'its entries',
+      async (site) => {
+        await site.log().append(payloads('c'));
+        await backupData(await prepareDataBackup(site.open().cluster), [LOG]);
+      },
+    ],
+    ['a new chain', (site) => site.log().reconfigure()],
+  ])('a restore asks if production has backed up %s, but no moment', async (_, backUp) => {
+    const { site, rehearsal } = await rehearse();
+    await backUp(site);
+    rehearsal.lose();
+    await expect(rehearsal.plan()).rejects.toBeInstanceOf(AmbiguousHistory);
+    expect(await rehearsal.restore('latest', { from: rehearsal.configured })).toBe('abt');
+    await rehearsal.archive('d');
+    rehearsal.lose();
+    expect(await rehearsal.restore()).toBe('abtd');
+  });
+
   test('the answer for the replacement is not asked for again', async () => {
     const { site, rehearsal: moved } = await rehearse();
     await site.archive('c');
@@ -149,6 +172,15 @@ describe("after a rehearsal without --as-copy has written its id into production
     await moved.archive('d');
     moved.lose();
     expect(await moved.restore()).toBe('abtd');
+  });
+
+  test('a restore does not ask after the replacement was declared production', async () => {
+    const { site, rehearsal: moved } = await rehearse();
+    await site.archive();
+    await moved.archive('u');
+    await declareProduction(moved.open().cluster);
+    moved.lose();
+    expect(await moved.restore()).toBe('abtu');
   });
 
   test('a restore does not ask once the replacement has outlived the old cluster by a week', async () => {
@@ -378,11 +410,12 @@ test('a copy stays a copy if the record of its end is damaged', async () => {
   }
 });
 
-test('the choice lists no folder of cuts twice, and the data of neither earlier clusters nor copies', async () => {
+test('the choice lists no folder of cuts twice, and after a week the data of neither earlier clusters nor copies', async () => {
   const { site, time } = await production();
   await (await site.beside(STAGING)).restore(time);
   site.lose();
   await site.restore();
+  await site.world.clock.sleep(8 * DAY_MS);
   await site.archive('c');
   const listed = [];
   const { points } = site.open((port) =>

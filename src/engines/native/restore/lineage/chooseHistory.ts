@@ -8,6 +8,7 @@ import type {
 import {
   chooseHistory,
   findConfigured,
+  listRecentlyReplaced,
   listToMeasure,
   listWithBackups,
   listWithSameName,
@@ -16,7 +17,7 @@ import {
 import { listOf } from '../../../../core/text.ts';
 import { findFirstBackupTime } from '../../../../repository/identity.ts';
 import { isDeclared } from '../../../../repository/native/lineage/declarations.ts';
-import { findLastCutTime } from '../../../../repository/native/lineage/restores.ts';
+import { findLastChainTime, findLastCutTime } from '../../../../repository/native/lineage/restores.ts';
 import { viewIncomplete } from '../../../../repository/native/moments/incomplete.ts';
 import { listArchivedClusters, newestFirst } from '../../../../repository/native/moments/moments.ts';
 import { listPeriods, listRecentPeriods } from '../../../../repository/native/moments/periods.ts';
@@ -69,6 +70,13 @@ export async function observeHistories(
   const toMeasure = listToMeasure(observed);
   for (const [id, cluster] of clusters)
     if (toMeasure.includes(id)) clusters.set(id, { ...cluster, entries: (await reader.measure(id)).entries });
+  const replaced = listRecentlyReplaced(observed);
+  for (const [id, cluster] of clusters) {
+    const restored = replaced.includes(id) ? lineage.listDirectReplacements(id).at(-1) : undefined;
+    if (restored === undefined) continue;
+    const lastChainAt = await findLastChainTime({ repository: view, clusterId: id }, restored.logs);
+    clusters.set(id, { ...cluster, lastChainAt });
+  }
   const clusterId = findConfigured(observed);
   if (clusterId === undefined || restored.includes(clusterId)) return observed;
   const location = { repository, clusterId };
