@@ -65,7 +65,9 @@ export const ERROR_CATALOGUE = {
   E_WRONG_CLUSTER: {
     title: 'The server or data belongs to another cluster',
     exit: EXIT.refused,
-    hint: 'Check `--config` and the addresses in it. If the cluster was restored, use its new configuration, which has a new `cluster.id`.',
+    hint:
+      'Check `--config` and the addresses in it. If the cluster was restored, use its new configuration, which has a new `cluster.id`. ' +
+      'If that restore was only a rehearsal, put the earlier id back, and run `vlog-dr backup --as-production`.',
   },
   E_METASTORE_SPLIT: {
     title: 'The MetaStore is split into several clusters',

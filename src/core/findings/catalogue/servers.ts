@@ -278,7 +278,8 @@ export const SERVER_FINDINGS = {
     many: ({ servers }) => `Servers of another cluster answer at the addresses of ${servers}.`,
     remedy:
       'Correct or remove that address in the configuration, or stop the server of the other cluster. ' +
-      'If the server still has the data from before a restore, move that data aside, and start it on an empty directory.',
+      'If the server still has the data from before a real restore, move that data aside, and start it on an empty directory. ' +
+      'If that restore was only a rehearsal, put the earlier id or fingerprint back into the configuration instead.',
   },
   COPIES_UNRECORDED: {
     severity: 'critical',

@@ -48,7 +48,7 @@ export function restoreClusterText(
       `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
         `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
     plan.replaces !== undefined &&
-      `The configuration names cluster ${plan.cluster.id}, which cluster ${plan.replaces} has replaced.`,
+      `The configuration names cluster ${plan.cluster.id}, but the restored cluster replaces cluster ${plan.replaces}.`,
     source.fingerprint !== plan.cluster.id && `The data is that of cluster ${source.fingerprint}.`,
     plan.replaces !== undefined &&
       plan.replaces !== source.fingerprint &&

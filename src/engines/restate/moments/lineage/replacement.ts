@@ -103,7 +103,13 @@ export async function chooseHistory(
   const chosen = listOf(...choices, !isPromoted && connection.fingerprint).find(
     (one) => String(one) === from,
   );
-  if (chosen !== undefined) return { current: withFingerprint(connection, chosen), otherCandidates: [] };
+  if (chosen !== undefined) {
+    for (const other of new Set(choices.filter((one) => one !== chosen)))
+      connection.reporter.warn(
+        `Later restores continue the chosen history, and not that of cluster ${await describeCluster(backups, other)}.`,
+      );
+    return { current: withFingerprint(connection, chosen), otherCandidates: [] };
+  }
   if (from !== undefined || inDoubt.length > 0) {
     const { url } = backups.repository;
     throw new AmbiguousHistory(
