@@ -22,7 +22,8 @@ const NAMING = {
   'accept-running': 'If this cluster is still running, both clusters will call the same services.',
   'accept-overwrite': 'The data that the plan lists is overwritten, and its later changes are given up.',
   lost: 'You confirm that this node will never return with its data.',
-  'set-aside': 'The existing data is moved to another directory, and is no longer served. It is not deleted.',
+  'set-aside':
+    'Its data is no longer served, although it may be the newest. It is moved aside or left where it is, not deleted.',
 } as const;
 
 export type Risk =

@@ -97,7 +97,7 @@ export function draftForceNewCluster(
     problems: listOf(...findProblems(body), checkTolerance(quorumMembers, input.tolerance)),
     assumptions: listOf(
       ...listAssumptions(body),
-      isRefilled && `The members have started empty, and nothing else survives. ${REFILL_EFFECT}`,
+      isRefilled && `The MetaStore serves without registers, and no other data survives. ${REFILL_EFFECT}`,
     ),
   };
 }

@@ -52,7 +52,7 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
   });
   assertKnownSides(plan, consent);
   const isRefill = evidence.into === undefined && hasStartedEmpty(into, observation);
-  if (isRefill) app.reporter.note(`This plan restores only the registers. ${REFILL_EFFECT}`);
+  if (isRefill) app.reporter.note(`This plan restores only the registers of the MetaStore. ${REFILL_EFFECT}`);
   const danger = isRefill ? describeAbsentMembers(await into.health()) : undefined;
   if (danger !== undefined)
     app.reporter.warn(`${danger} Prefer \`vlog-dr force-new-cluster\`, which keeps old members out.`);

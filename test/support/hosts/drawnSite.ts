@@ -22,7 +22,7 @@ import {
 import { startOtherApplication } from './otherApplication.ts';
 
 /** Members that have all started empty are filled in place, so nothing can be done for other applications. */
-const NAMES_REFILL = /Other applications start without their data, and their clients must restart/;
+const NAMES_REFILL = /other applications start without their data, and their clients must restart/;
 
 /**
  * Rehearses the recovery of a site, causes the incident, and recovers as an operator who obeys the screen. The

@@ -84,6 +84,35 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     },
   }),
   sharingEtcd({
+    accident: 'the registers are deleted from etcd while a member is stopped',
+    codes: ['METASTORE_LOST'],
+    cause: async (lab) => {
+      await lab.must('sandbox kill m1');
+      await expect
+        .poll(() => etcdctl(lab, 'm2', 'put', '/late', 'intact'), { interval: 200 })
+        .toContain('OK');
+      await etcdctl(lab, 'm2', 'del', '--prefix', '/vlog-dr');
+      const plan = JSON.parse((await lab.must('force-new-cluster --json')).stdout);
+      expect(plan).toMatchObject({ start: 'running', needs: [] });
+      expect(await lab.listProblems()).not.toContain('METASTORE_STARTED_EMPTY');
+      await lab.must('sandbox start m1');
+    },
+  }),
+  sharingEtcd({
+    accident: 'etcd has a member that the configuration lacks',
+    codes: ['CONFIG_OUTDATED'],
+    cause: (lab) => lab.configure(({ metaStore }) => metaStore.members.pop()),
+    tasks: [
+      [
+        /^Next: make the change/,
+        (lab, screen) =>
+          lab.configure(({ metaStore }) =>
+            Object.assign(metaStore, parse(/`(members: .*)`/.exec(screen)[1])),
+          ),
+      ],
+    ],
+  }),
+  sharingEtcd({
     accident: 'a replaced etcd member starts as a cluster of its own',
     codes: ['METASTORE_SPLIT'],
     cause: async (lab) => {

@@ -19,7 +19,7 @@ function listEmptyWithoutUsers({ members }: Members): string[] {
 
 /** A cluster that has started empty keeps its own revisions when it is filled, so they cannot be raised. */
 export const REFILL_EFFECT =
-  'Other applications start without their data, and their clients must restart. If you have a copy of the old ' +
+  'If it has started empty, other applications start without their data, and their clients must restart. If you have a copy of the old ' +
   'data, pass it to force-new-cluster with --snapshot or --data-dir instead.';
 
 /**

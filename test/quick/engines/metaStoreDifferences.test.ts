@@ -1,0 +1,85 @@
+import { describe, expect, test } from 'vitest';
+import { DAY_MS } from '../../../src/core/quantities.ts';
+import { findFormerStore, toStoreRecord } from '../../../src/engines/metastore/memberList/compare.ts';
+import { listUnlistedVoters } from '../../../src/engines/metastore/unlistedMembers.ts';
+
+const voter = (n: number) => ({
+  name: `member.m${n}`,
+  address: `http://h${n}:2380`,
+  clientUrl: `http://h${n}:2379`,
+});
+const member = (n: number) => ({
+  name: `m${n}`,
+  peerUrl: `http://h${n}:2380`,
+  clientUrl: `http://h${n}:2379`,
+});
+const store = (...hosts: number[]) => ({ kind: 'etcd', addresses: hosts.map((n) => `http://h${n}:2379`) });
+const recordOf = (hosts: number[], configured = hosts, previous?) =>
+  toStoreRecord(
+    store(...hosts),
+    { identity: 'old', voters: hosts.map((n) => ({ ...voter(n), isConfigured: configured.includes(n) })) },
+    { previous, former: undefined },
+  );
+
+describe('a voter needs a consent before a recovery goes without it', () => {
+  const listNames = (members, lists, record?) =>
+    listUnlistedVoters({ metaStore: { kind: 'etcd', members }, record }, lists).map(({ name }) => name);
+
+  test('if any survivor or the last backup names it', () => {
+    const lists = [[1, 2, 3].map(voter), [1, 2, 3, 4].map(voter)];
+    const record = recordOf([1, 2, 3, 5], [1, 2, 3]);
+    expect(listNames([1, 2, 3].map(member), lists, record)).toEqual(['member.m4', 'member.m5']);
+  });
+
+  test('unless the operator has removed it from the configuration, even if a backup has run since', () => {
+    const record = recordOf([1, 2, 3], [1], recordOf([1, 2, 3]));
+    expect(listNames([1, 4, 5].map(member), [[1, 2, 3].map(voter)], record)).toEqual([]);
+    expect(listNames([1, 4, 5].map(member), [[1, 2, 3].map(voter)])).toEqual(['member.m2', 'member.m3']);
+  });
+
+  test('unless it has only another name or another address there, or is the survivor itself', () => {
+    const members = [{ ...member(1), name: 'first' }, { ...member(9), name: 'm2' }, member(3)];
+    expect(listNames(members, [[1, 2, 3].map(voter), [voter(7)]])).toEqual([]);
+  });
+
+  test.each([
+    [
+      'by its id',
+      [1, 2].map((myid) => ({ name: `zk${myid}`, address: `alias${myid}:2181`, myid })),
+      ['server.3'],
+    ],
+    ['by their number, if the configuration has no ids', [], ['server.1', 'server.2', 'server.3']],
+  ])('and a ZooKeeper server is recognized %s', (_, members, expected) => {
+    const voters = [1, 2, 3].map((n) => ({ name: `server.${n}`, address: `h${n}` }));
+    const metaStore = { kind: 'zookeeper', url: 'zk://alias1:2181,alias2:2181/p', members };
+    const list = (known) =>
+      listUnlistedVoters({ metaStore, record: undefined }, [known]).map(({ name }) => name);
+    expect(list(voters)).toEqual(expected);
+    expect(list(voters.slice(0, 2))).toEqual([]);
+  });
+});
+
+describe('the store of the last backup', () => {
+  const record = recordOf([1, 2, 3]);
+  const findHosts = (identity, hosts, from = record, now = 0) =>
+    findFormerStore(from, { ...store(...hosts), identity }, now)?.addresses.map(
+      (url) => new URL(url).hostname,
+    );
+
+  test.each([
+    ['its members have moved', 'old', [4, 5, 6], undefined],
+    ['it is down, and the configuration lacks a member', undefined, [1, 2], undefined],
+    ['a recovery has replaced it at the same addresses', 'new', [1, 2, 3], undefined],
+    ['a recovery has left out one of its members', 'new', [1, 2], ['h3']],
+    ['the configuration names another one', 'new', [4], ['h1', 'h2', 'h3']],
+    ['the configuration names another one that is down', undefined, [4], ['h1', 'h2', 'h3']],
+  ])('is a former store only where it may still serve: %s', (_, identity, hosts, expected) => {
+    expect(findHosts(identity, hosts)).toEqual(expected);
+  });
+
+  test('is remembered for a week after a backup of its successor', () => {
+    const later = { ...record, ...store(4), identity: 'new', former: { ...store(1), until: 0 } };
+    expect(findHosts('new', [4], later, 6 * DAY_MS)).toEqual(['h1']);
+    expect(findHosts('new', [4], later, 8 * DAY_MS)).toBeUndefined();
+  });
+});
