@@ -25,7 +25,7 @@ import type { AnyConnection } from './connection.ts';
 
 export interface Comparison {
   readonly differences: readonly Difference[];
-  /** What the operator must still change after a recovery of the MetaStore, as full sentences. */
+  /** The changes that the operator must still make after a recovery of the MetaStore, as full sentences. */
   readonly tasks: readonly string[];
   /** Why the store could not list its members. */
   readonly failure?: Failure | undefined;

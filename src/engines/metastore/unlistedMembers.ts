@@ -7,7 +7,7 @@ import { describeVoter, formatYaml, type Voter } from './memberList/memberList.t
 
 /** The voters of a lost MetaStore that the configuration lacks. Any of them may have survived with the latest data. */
 
-/** What a recovery compares the surviving member lists with. */
+/** A recovery compares the surviving member lists with these. */
 export interface KnownMembers {
   readonly metaStore: AnyConfig['metaStore'];
   /** The store at the last backup. */
@@ -49,7 +49,7 @@ export function describeUnlistedLeft(unread: readonly UnreadData[] = []): string
   const names = unread.filter(({ isVoter }) => isVoter).map(({ name }) => name.replace(/^member\./, ''));
   if (names.length === 0) return undefined;
   return (
-    `Still to do: stop ${listed(names)} for good, also after a reboot, and remove ${inflect(names.length, 'its address', 'their addresses')} ` +
+    `Still to do: stop and disable ${listed(names)}, and remove ${inflect(names.length, 'its address', 'their addresses')} ` +
     'from every client. A client could otherwise read the old data there.'
   );
 }

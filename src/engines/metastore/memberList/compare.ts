@@ -78,7 +78,7 @@ export function describeStillRunning({ kind, addresses }: RecordedStore): Differ
   const message =
     `An earlier ${product} of this cluster still runs at ${listed(addresses)}, but the configuration names another. ` +
     'A client that still uses it stops appending at the next reconfiguration. If the configuration is right, give ' +
-    `every client the new address and restart it. Then stop the old ${product} for good, or delete this cluster's registers from it.`;
+    `every client the new address and restart it. Then stop the old ${product} permanently, or delete this cluster's registers from it.`;
   return { subject: 'store', message };
 }
 
