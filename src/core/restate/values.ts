@@ -67,6 +67,8 @@ export interface ClusterNode {
   readonly location: string;
   readonly roles: readonly string[];
   readonly storageState: StorageState;
+  /** Present if an operator has excluded the node from new replica sets. */
+  readonly workerState?: 'draining' | 'disabled';
   /** The node's state in the built-in metadata store, as Restate names it. */
   readonly metadataState: string;
   /** The version of Restate that the node last started with. */

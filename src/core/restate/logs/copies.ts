@@ -5,6 +5,7 @@ import type { SnapshotDefect } from '../../findings/restate/clusterState.ts';
 import { listOf } from '../../text.ts';
 import type { NodeSettings, OfflineMarker, ReplicaStatus, StoreKind } from '../evidence.ts';
 import type { SignOfLife } from '../nodes/signsOfLife.ts';
+import { takesSegments } from '../placement.ts';
 import {
   type Chains,
   type ClusterNode,
@@ -20,7 +21,7 @@ import {
   toServerId,
 } from '../values.ts';
 import { canExtend, copiesIn, listGivenUp } from './endLog.ts';
-import { fMajority, membersOf } from './loglets.ts';
+import { canWrite, fMajority, membersOf, spans } from './loglets.ts';
 import type { StalledReplica } from './workingCopies.ts';
 
 export interface CopiesState {
@@ -97,8 +98,9 @@ export function copiesOf(state: CopiesState, partition: number, replication: Rep
   const holders = listWorkingReplicas(state, partition);
   const problems = listOf(
     last !== undefined && (whyMove(last, state, replication) ?? false),
-    !canExtend(replication, nodeset, nodes) && 'Too few nodes of its log are reachable and accept records.',
-    !canExtend(replication, holders, nodes) &&
+    !canWrite(replication, membersOf(nodeset, nodes)) &&
+      'Too few nodes of its log are reachable and accept records.',
+    !spans(replication, membersOf(holders, nodes)) &&
       `Too few working nodes have its state: ${holders.map(toServerId).join(', ') || 'none'}.`,
   );
   const isWhole = problems.length === 0;
@@ -184,9 +186,7 @@ export function withoutThin({ logs }: Chains, thin: readonly ThinLog[]): Map<num
  */
 export function newSegments(state: CopiesState, replication: Replication): ExtendRequest[] {
   const { chains, nodes, answering } = state;
-  const here = nodes.flatMap(({ id, storageState }) =>
-    storageState === 'read-write' && isStoring(state, id) ? id : [],
-  );
+  const here = nodes.flatMap((node) => (takesSegments(node) && isStoring(state, node.id) ? node.id : []));
   const [first] = here;
   if (first === undefined || !canExtend(replication, here, nodes)) return [];
   return [...chains.logs].flatMap(([logId, segments]) => {

@@ -9,7 +9,7 @@ import {
   type PartitionTable,
   type Replication,
 } from '../values.ts';
-import { canWrite, type FMajority, fMajority, membersOf, sealSystem } from './loglets.ts';
+import { type FMajority, fMajority, membersOf, sealSystem, spans } from './loglets.ts';
 
 /** Whether the nodes that answer can seal a log's last loglet. */
 export interface EndOfLog {
@@ -40,7 +40,8 @@ export function canExtend(
   nodeset: readonly number[],
   nodes: readonly ClusterNode[],
 ): boolean {
-  return canWrite(replication, membersOf(nodeset, nodes));
+  const candidates = membersOf(nodeset, nodes).filter(({ state }) => state === 'read-write');
+  return spans(replication, candidates);
 }
 
 /**

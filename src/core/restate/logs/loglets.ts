@@ -142,12 +142,18 @@ export function writeSystem(copies: ScopedCopies, nodeset: readonly Voter[]): Qu
   return quorumSystem({ kind: 'scopes', copies }, nodeset);
 }
 
+/** Whether these nodes are in enough domains of every named scope. */
+export function spans(copies: ScopedCopies, members: readonly Voter[]): boolean {
+  return namedScopes(copies).every(({ scope, need }) => byDomain(scope, members).size >= need);
+}
+
 /**
- * Whether these nodes can accept new records. Every named scope needs enough domains with a writable node.
+ * Whether these members of an existing loglet can accept its records. Despite its name, `read-only` excludes a node
+ * only from new loglets.
  */
 export function canWrite(copies: ScopedCopies, nodeset: readonly StorageMember[]): boolean {
-  const writable = nodeset.filter((member) => member.state === 'read-write');
-  return namedScopes(copies).every(({ scope, need }) => byDomain(scope, writable).size >= need);
+  const writable = nodeset.filter(({ state }) => state === 'read-write' || state === 'read-only');
+  return spans(copies, writable);
 }
 
 /**

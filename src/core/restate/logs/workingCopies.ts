@@ -4,7 +4,7 @@ import { showsParticipation } from '../nodes/signsOfLife.ts';
 import type { RebuiltLog } from '../rebuild/rebuiltLog.ts';
 import type { SetEvidence } from '../rebuild/setEvidence.ts';
 import type { Chains, ClusterNode, Segment } from '../values.ts';
-import { canExtend } from './endLog.ts';
+import { canWrite, membersOf } from './loglets.ts';
 
 /**
  * Whether a log takes appends, as far as its log-servers show. The answer is `not examined` in two cases: the
@@ -18,10 +18,12 @@ export function judgeAppends(
   const segment = segments.at(-1)?.segment;
   if (segment?.kind === 'other') return 'not examined';
   if (segment?.kind !== 'replicated' || last === 'sealed') return 'no';
-  const storing = observed.flatMap(({ ident }) => (ident?.isStorageFailed ? [] : (ident?.node?.id ?? [])));
+  const storing = observed.flatMap(({ ident }) =>
+    ident?.roles.includes('log-server') && !ident.isStorageFailed ? (ident.node?.id ?? []) : [],
+  );
   const suffice = (ids: readonly number[]): boolean => {
     const nodeset = segment.nodeset.filter((id) => ids.includes(id));
-    return canExtend(segment.replication, nodeset, nodes);
+    return canWrite(segment.replication, membersOf(nodeset, nodes));
   };
   if (last === 'active' && suffice(storing)) return 'yes';
   const hidden = signsOfLife.map(({ nodeId }) => nodeId).filter((id) => segment.nodeset.includes(id));

@@ -136,6 +136,7 @@ function decodeAs<Raw, T>(schema: z.ZodType<Raw>, bytes: Uint8Array, build: (raw
 function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][1]): ClusterNode | undefined {
   if (typeof entry !== 'object' || entry === null || !('Node' in entry)) return undefined;
   const node = (entry as { Node: z.infer<typeof nodeSchema> }).Node;
+  const workerState = node.worker_config?.worker_state;
   return {
     id,
     name: node.name,
@@ -147,6 +148,7 @@ function toNode(id: number, entry: z.infer<typeof nodesSchema>['nodes'][number][
     // nothing.
     storageState:
       STORAGE_STATES.find((known) => known === node.log_server_config?.storage_state) ?? 'data-loss',
+    ...((workerState === 'draining' || workerState === 'disabled') && { workerState }),
     metadataState: node.metadata_server_config?.metadata_server_state ?? 'none',
     ...(node.binary_version != null && { version: node.binary_version }),
   };
@@ -220,6 +222,7 @@ const nodeSchema = z.looseObject({
   roles: z.array(z.string()),
   binary_version: z.string().nullish().catch(undefined),
   log_server_config: z.looseObject({ storage_state: word }).optional(),
+  worker_config: z.looseObject({ worker_state: word }).optional().catch(undefined),
   metadata_server_config: z.looseObject({ metadata_server_state: word }).optional(),
 });
 

@@ -127,7 +127,7 @@ function nodeValue(node: ClusterNode): Value {
     roles: node.roles,
     log_server_config: { storage_state: node.storageState },
     metadata_server_config: { metadata_server_state: node.metadataState },
-    worker_config: { worker_state: 'active' },
+    worker_config: { worker_state: node.workerState ?? 'active' },
     binary_version: null,
   };
 }

@@ -141,7 +141,7 @@ describe('the quorums of Restate match a literal implementation of their rules',
         expect(containsCommitQuorum(writeSystem(copies, nodeset), idsOf(answered))).toBe(
           isDurableDumb(copies, answered),
         );
-        const writable = nodeset.filter((member) => member.state === 'read-write');
+        const writable = nodeset.filter(({ state }) => state === 'read-write' || state === 'read-only');
         expect(canWrite(copies, nodeset)).toBe(isDurableDumb(copies, writable));
       }),
       RUNS,
