@@ -3,6 +3,7 @@ import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { isDivergence } from '../core/findings/divergence.ts';
 import { findRemedy, isDiagnostic } from '../core/findings/remedies.ts';
+import { isStoppedBySetting } from '../core/findings/restate/checks/placement.ts';
 import { listOf } from '../core/text.ts';
 import { fitting, reasonsFor } from './choose.ts';
 import type { Playbook } from './format.ts';
@@ -20,12 +21,19 @@ export function adviseWithoutPlaybook(assessment: Assessment): string {
   ).join('\n');
 }
 
-/** Other plans are refused while etcd's members differ, and `verify` is refused while a native restore lacks logs. */
+/**
+ * Other plans are refused while etcd's members differ or a setting of Restate stops a log, and `verify` is refused
+ * while a native restore lacks logs.
+ */
 export function blocksPlaybooks({ cluster, findings }: Assessment): boolean {
   const isRestoring = findings.some(
     ({ code, severity }) => code === 'RESTORE_UNFINISHED' && severity === 'critical',
   );
-  return findings.some(isDivergence) || (isRestoring && cluster.engine === 'native');
+  return (
+    findings.some(isDivergence) ||
+    isStoppedBySetting(findings) ||
+    (isRestoring && cluster.engine === 'native')
+  );
 }
 
 /** Warns if the playbooks that fit are all for lesser problems than the worst one. */

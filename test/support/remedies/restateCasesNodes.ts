@@ -2,8 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { cp, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { expect, onTestFinished, TestRunner } from 'vitest';
 import { parse } from 'yaml';
+import { shellWords } from '../../../src/core/commandLine.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { CliSandbox } from '../cli.ts';
+import { restatectl, runRestatectl } from '../restate/restatectl.ts';
 import { eventually } from '../restate.ts';
 import { mountSmallDisk } from '../smallDisk.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
@@ -49,6 +51,31 @@ const STOPPED_NODE: RestateCase = {
   codes: ['METASTORE_UNREACHABLE', 'SERVER_UNREACHABLE', 'BACKUP_BEHIND'],
   cause: (lab) => lab.must('sandbox kill n1'),
   tasks: [[/start the nodes/, (lab) => lab.start('n1')]],
+};
+
+export const LEFT_READ_ONLY: RestateCase = {
+  accident: 'the only log-server is left read-only, and restarts',
+  codes: ['PLACEMENT_BLOCKED'],
+  cause: async (lab) => {
+    const drain = ['set-storage-state', '--nodes', 'N1', '--storage-state', 'read-only', '--force'];
+    await restatectl(lab.sandbox.address('n1'), 'nodes', ...drain);
+    await lab.pay();
+    const refused = await lab.run(['restore-point', 'create']);
+    expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining('set-storage-state')]);
+    await lab.must('sandbox kill n1');
+    await lab.must('sandbox start n1');
+    await lab.awaitProblem('PLACEMENT_BLOCKED');
+  },
+  tasks: [
+    [
+      /resolve PLACEMENT_BLOCKED/,
+      async (lab, screen) => {
+        const [, printed] = /`restatectl ([^`]+)`/.exec(screen);
+        await runRestatectl(...shellWords(printed));
+        await lab.awaitServing();
+      },
+    ],
+  ],
 };
 
 export const LOST_ZONE: RestateCase = {
@@ -138,6 +165,7 @@ export const REBOOTED_SURVIVOR: RestateCase = {
 /** Accidents of the nodes, and of the way to them. */
 export const NODE_CASES: readonly RestateCase[] = [
   STOPPED_NODE,
+  LEFT_READ_ONLY,
   LOST_ZONE,
   {
     accident: 'the configuration has https for a node without TLS',

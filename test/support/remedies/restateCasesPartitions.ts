@@ -85,7 +85,7 @@ export const PARTITION_CASES: readonly RestateCase[] = [
   },
   {
     accident: 'the only node restarts without its worker role',
-    codes: ['PARTITION_UNUSABLE'],
+    codes: ['PLACEMENT_BLOCKED', 'PARTITION_UNUSABLE'],
     cause: async (lab) => {
       await lab.must('sandbox kill n1');
       await lab.configureNode('n1', (settings) => settings.replace('"worker",', ''));
@@ -94,7 +94,7 @@ export const PARTITION_CASES: readonly RestateCase[] = [
     },
     tasks: [
       [
-        /Start the partition's nodes/,
+        /resolve PLACEMENT_BLOCKED/,
         async (lab) => {
           await lab.must('sandbox kill n1');
           await lab.configureNode('n1', (settings) => settings.replace('roles = [', 'roles = ["worker",'));

@@ -13,6 +13,7 @@ import {
 } from '../../../core/restate/logs/copies.ts';
 import { canExtend, configuredReplication, copiesIn, mostCopies } from '../../../core/restate/logs/endLog.ts';
 import { isAheadOfLog } from '../../../core/restate/logs/workingCopies.ts';
+import { describeObstacles, findObstacles, takesSegments } from '../../../core/restate/placement.ts';
 import {
   type ClusterNode,
   formatReplication,
@@ -126,11 +127,21 @@ export function draftCopies(observed: CopiesState, request: RepairRequest): Draf
   const skipsCopies = !isDone && (!needsCopies || onlyRestarts || (onlyRemoves && !fits));
   const incomplete = listIncompleteLogs(state);
   const failed = nodes.filter(({ id }) => answering.has(id) && !isStoring(state, id));
+  // The nodes that the plan starts may end the shortage. A replication that is too high is the plan's own choice.
+  const needsSettings = !skipsCopies && (!fits || rejoin.length + readmit.length + restart.length === 0);
+  const obstacles = findObstacles({
+    nodes,
+    running: answering,
+    chains: { logs: chains.logs, defaultReplication: replication },
+    table: { replication },
+  }).filter(({ setting }) => needsSettings && setting !== 'replication');
   const problems = listOf(
     ...changes.problems,
+    obstacles.length > 0 && describeObstacles(obstacles),
     ...(isDone || (!fits && !skipsCopies) ? failed.map(describeFailedStorage) : []),
     !fits &&
       !skipsCopies &&
+      obstacles.length === 0 &&
       `${holders.length === 0 ? 'No node can' : `${holders.map(({ name }) => name).join(', ')} cannot`} hold ` +
         `${formatReplication(replication)}. Start more nodes, with new names and empty directories, or ask ` +
         'for fewer copies: `--replication`. To reuse the name of a lost node, pass it to `--rejoin`.',
@@ -230,7 +241,7 @@ function listFutureHolders(
   const restarted = [...restart, ...resetPartitions].map(({ name }) => name);
   const staying = state.nodes.filter(
     (node) =>
-      node.storageState === 'read-write' &&
+      takesSegments(node) &&
       !lost.includes(node) &&
       (isStoring(state, node.id) || restarted.includes(node.name)),
   );

@@ -10,9 +10,10 @@ import type { EndLogPlan } from './draft.ts';
 
 /** No consent lifts a refusal of this plan, so the advice leads to another plan, which it does not apply. */
 export function adviseAfterEndLog(plan: EndLogPlan, typed: Typed): Advice | undefined {
-  const { decision, store, last, extension } = plan;
+  const { decision, store, last, extension, remedy } = plan;
   if (decision !== 'refuse') return nextByDecision(plan, typed);
   if (store.state !== 'serves') return nextCommand('assess');
+  if (remedy !== undefined) return `change the setting, and assess again. ${remedy}`;
   if (last.majority === 'no')
     return adviseStartingFirst(last.silent, adviceText(nextCommand('rebuild-metastore', '--without-silent')));
   if (hasFlag(typed, '--servers')) return 'correct `--servers`, or start those nodes, and plan again.';

@@ -4,6 +4,12 @@ import { logId as asLogId } from '../../../core/ids.ts';
 import { canExtend } from '../../../core/restate/logs/endLog.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import {
+  describeObstacles,
+  findObstacles,
+  type Obstacle,
+  takesSegments,
+} from '../../../core/restate/placement.ts';
+import {
   type ClusterNode,
   formatReplication,
   type Replication,
@@ -46,6 +52,8 @@ export const endLogPlanSchema = z.strictObject({
       changesSettings: z.boolean(),
     })
     .exactOptional(),
+  /** Present if a setting of Restate is the reason for the refusal: how to change that setting. */
+  remedy: z.string().exactOptional(),
 });
 export type EndLogPlan = Frozen<z.infer<typeof endLogPlanSchema>>;
 
@@ -70,8 +78,12 @@ export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
   const { state, command, cluster } = input;
   const { logId, end, last, segments } = state;
   const extension = command === 'reconfigure' ? extensionIn(input) : undefined;
-  const problems = findProblems(input, extension);
   const isMarked = segments.at(-1)?.kind === 'sealed';
+  const obstacles = isMarked && command === 'seal' ? [] : listObstacles(input);
+  const problems =
+    obstacles.length > 0
+      ? [`Restate cannot add a new segment to log ${logId}. ${describeObstacles(obstacles)}`]
+      : findProblems(input, extension);
   return {
     schemaVersion: 1,
     kind: 'end-log',
@@ -92,12 +104,24 @@ export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
       wouldSettle: end.wouldSettle.map((set) => [...set]),
     },
     ...(extension !== undefined && { extension }),
+    ...(obstacles.length > 0 && { remedy: obstacles.map(({ remedy }) => remedy).join(' ') }),
     needs: [],
     given: [],
     assumptions: [],
     problems,
     decision: problems.length > 0 ? 'refuse' : isMarked && command === 'seal' ? 'nothing to do' : 'apply',
   };
+}
+
+/** A replication that the operator has typed replaces the setting, and `findProblems` reports if it is too high. */
+function listObstacles({ state, request }: Pick<EndLogPlanInput, 'state' | 'request'>): Obstacle[] {
+  const { store, nodes, answering, chains, segments, logId, last } = state;
+  if (store.state !== 'serves') return [];
+  const defaultReplication = request.replication ?? chains.defaultReplication ?? last.replication;
+  const logs = new Map([[logId, segments]]);
+  return findObstacles({ nodes, running: answering, chains: { logs, defaultReplication } }).filter(
+    ({ setting }) => setting !== 'replication' || request.replication === undefined,
+  );
 }
 
 function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
@@ -107,7 +131,7 @@ function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
     request.servers.includes(node.name) ||
     request.servers.includes(`N${node.id}`);
   const nodeset = state.nodes
-    .filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write' && wanted(node))
+    .filter((node) => takesSegments(node) && wanted(node))
     .map(({ id }) => id)
     .filter((id) => state.answering.has(id));
   const usual = state.chains.defaultReplication ?? state.last.replication;
@@ -115,7 +139,8 @@ function extensionIn(input: EndLogPlanInput): EndLogPlan['extension'] {
   const sequencer = leader !== undefined && state.answering.has(leader) ? leader : nodeset[0];
   if (sequencer === undefined) return undefined;
   // Restate immediately seals a segment that has fewer copies than its settings require.
-  const isTooMuch = !canExtend(usual, nodeset, state.nodes);
+  const isTooMuch =
+    !canExtend(usual, nodeset, state.nodes) || listObstacles({ state, request: {} }).length > 0;
   return {
     nodeset: nodeset.map(toServerId),
     replication: request.replication ?? usual,

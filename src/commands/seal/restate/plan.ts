@@ -24,6 +24,11 @@ export const endLogKind: RestatePlanKind<EndLogPlan> = {
         message: plan.problems.join(' '),
         hint: 'Run `vlog-dr rebuild-metastore`, then run this command again.',
       });
+    if (plan.remedy !== undefined)
+      throw refusal('E_UNSEALABLE', {
+        message: `Log ${plan.logId} would get no new segment, because of a setting of Restate.`,
+        hint: plan.remedy,
+      });
     refuseByDecision(plan, 'E_UNSEALABLE');
   },
   apply: async (plan, parts) => {
@@ -39,7 +44,7 @@ export const endLogKind: RestatePlanKind<EndLogPlan> = {
 
 /** Formats a plan to seal or reconfigure a Restate log for the operator to review. */
 function endLogText(plan: EndLogPlan): string {
-  const { last, extension, store } = plan;
+  const { last, extension, store, remedy } = plan;
   const majority = {
     yes: 'an f-majority',
     'with risk': 'an f-majority only with nodes that lost data',
@@ -52,8 +57,11 @@ function endLogText(plan: EndLogPlan): string {
       `from ${last.start} on, on ${names(last.nodeset)} ${last.replication}` +
       `${last.sealedInChain ? '; the chain marks it as sealed' : ''}.`,
     `Answering: ${names(last.responders)}: ${majority[last.majority]}.${unreachable}`,
-    last.wouldSettle.length > 0 && `To resolve this, bring back any of these: ${anyOfText(last.wouldSettle)}`,
-    extension !== undefined &&
+    remedy === undefined &&
+      last.wouldSettle.length > 0 &&
+      `To resolve this, bring back any of these: ${anyOfText(last.wouldSettle)}`,
+    remedy === undefined &&
+      extension !== undefined &&
       `The log will continue on ${names(extension.nodeset)} with ` +
         `${formatReplication(extension.replication)}.`,
     `Metadata store: ${store.state === 'serves' ? 'serves' : 'NOT SERVING'}`,

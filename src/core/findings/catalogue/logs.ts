@@ -152,6 +152,16 @@ export const LOG_FINDINGS = {
     doNot: 'Do not declare them lost.',
     remedy: 'Restore the connections between the servers.',
   },
+  PLACEMENT_BLOCKED: {
+    severity: 'warning',
+    engines: ['restate'],
+    meaning:
+      'Restate: a storage state, worker state, role, location or replication prevents new segments or replicas. ' +
+      'The finding is critical once a log has stopped, or if no node is a worker.',
+    summary: 'One of Restate’s own settings prevents new segments or replicas.',
+    doNot: 'Do not start a recovery because of this.',
+    remedy: 'Change the setting of Restate as the finding describes.',
+  },
   LOG_STUCK_SEALED: {
     severity: 'critical',
     engines: ['native', 'restate'],

@@ -7,10 +7,19 @@ import { copyChecks } from './checks/copies.ts';
 import { logChecks } from './checks/logs.ts';
 import { metaStoreChecks } from './checks/metaStore.ts';
 import { nodeChecks } from './checks/nodes.ts';
+import { placementBlocked } from './checks/placement.ts';
 import { lsnsShifted } from './checks/shiftedLsns.ts';
 import type { RestateState } from './clusterState.ts';
 
-const CHECKS = [...metaStoreChecks, ...nodeChecks, ...logChecks, lsnsShifted, ...copyChecks, ...backupChecks];
+const CHECKS = [
+  ...metaStoreChecks,
+  ...nodeChecks,
+  ...logChecks,
+  placementBlocked,
+  lsnsShifted,
+  ...copyChecks,
+  ...backupChecks,
+];
 
 /** Returns all findings, worst first. It is pure: the same state gives the same list. */
 export function runRestateChecks(state: RestateState): Finding[] {
@@ -36,6 +45,7 @@ const NEED_DECISION: ReadonlySet<string> = new Set<FindingCode>([
   'METASTORE_SPLIT',
   'PARTITION_BROKEN',
   'LSNS_SHIFTED',
+  'PLACEMENT_BLOCKED',
 ]);
 
 function chooseNext(findings: Assessment['findings']): Assessment['next'] {

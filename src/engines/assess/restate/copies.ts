@@ -4,6 +4,7 @@ import type { CopyInfo, PartitionCopies } from '../../../core/findings/restate/c
 import type { NodeSettings } from '../../../core/restate/evidence.ts';
 import { configuredReplication, copiesIn } from '../../../core/restate/logs/endLog.ts';
 import { lastTrimmedLsn, listRunning } from '../../../core/restate/logs/workingCopies.ts';
+import { takesSegments } from '../../../core/restate/placement.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, nodeName, PARTITIONS } from '../../../core/restate/values.ts';
@@ -37,7 +38,7 @@ export async function assessCopies(context: RestateContext, observed: ObservedCl
   const ofLogs = newestCopy(CHAINS, sets)?.set.chains?.defaultReplication;
   const ofPartitions = newestCopy(PARTITIONS, sets)?.set.table?.replication;
   const up = rebuilt.nodes.filter(({ id }) => running.has(id));
-  const usable = up.filter((node) => node.roles.includes('log-server') && node.storageState === 'read-write');
+  const usable = up.filter(takesSegments);
   const replication = {
     actual: ofLogs && Math.min(copiesIn(ofLogs), copiesIn(ofPartitions ?? ofLogs)),
     configured: configuredReplication(settings, up),

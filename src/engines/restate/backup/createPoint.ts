@@ -1,8 +1,9 @@
 import { sumBy } from '../../../core/compare.ts';
-import { causeOf, DrError, ignorePortError, isFailure } from '../../../core/errors.ts';
+import { causeOf, DrError, ignorePortError, isFailure, refusal } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
 import { copiesIn } from '../../../core/restate/logs/endLog.ts';
+import { describeObstacles, findObstacles } from '../../../core/restate/placement.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLoglets, nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
@@ -59,6 +60,7 @@ export async function createRestatePoint(
   const { cluster } = context;
   await assertAdminReachable(context);
   const { set } = decodeSet('store', 'the store', taken.set);
+  await assertLogsCanResume(cluster, set);
   const settingWarnings = checkSettings(await cluster.settings(), set);
   // The point is dated by the nodes' clocks, like the records that a restore compares it with.
   const clock = new ClusterClock(context);
@@ -107,6 +109,18 @@ export async function createRestatePoint(
   const written = await points.write({ ...point, base: { id: base.id, at: base.at } });
   await copying.snapshotCache?.fill(copying, new Bases(points.repository, owner.fingerprint), base);
   return { point: written, tries, warnings: [...warnings, ...settingWarnings], needsVolumes: false };
+}
+
+/** A restore point seals every log, and a log that gets no new segment would stay stopped. */
+async function assertLogsCanResume(cluster: RestateCluster, { nodes, chains }: FoundSet): Promise<void> {
+  if (nodes === undefined) return;
+  const running = new Set(listJoined(await cluster.observe()).map(({ id }) => id));
+  const obstacles = findObstacles({ nodes: nodes.nodes, running, chains });
+  if (obstacles.length === 0) return;
+  throw refusal('E_NO_INSTANT', {
+    message: 'A restore point would stop the logs, because Restate cannot add a new segment.',
+    hint: describeObstacles(obstacles),
+  });
 }
 
 /** An idle log gets its next segment only when its partition is called, which needs the admin API. */

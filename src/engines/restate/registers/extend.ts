@@ -1,5 +1,6 @@
 import { attempt, ignorePortError, isPortError, PortError } from '../../../core/errors.ts';
 import { listJoined } from '../../../core/restate/evidence.ts';
+import { describeObstacles, findObstacles, takesSegments } from '../../../core/restate/placement.ts';
 import {
   CHAINS,
   type ClusterNode,
@@ -35,7 +36,7 @@ export async function extendLike(
   cluster: RestateCluster,
   { logId, last, nodes }: { logId: number; last: Loglet; nodes: readonly ClusterNode[] },
 ): Promise<void> {
-  const taking = new Set(nodes.filter((node) => node.storageState === 'read-write').map(({ id }) => id));
+  const taking = new Set(nodes.filter(takesSegments).map(({ id }) => id));
   const nodeset = last.nodeset.filter((id) => taking.has(id));
   const sequencer = nodeset.includes(last.sequencer.id)
     ? last.sequencer.id
@@ -63,7 +64,13 @@ export async function extendHalfSealed(cluster: RestateCluster, logId: number): 
   const last = lastReplicated(chain);
   if (last === undefined || end?.kind === 'other' || (end?.kind === 'sealed' && end.permanent)) return;
   const answering = new Set(listJoined(observed).map(({ id }) => id));
-  await extendLike(cluster, { logId, last, nodes: known.nodes.filter(({ id }) => answering.has(id)) });
+  const reachable = known.nodes.filter(({ id }) => answering.has(id));
+  const error = await attempt(() => extendLike(cluster, { logId, last, nodes: reachable }));
+  if (!isPortError(error)) return;
+  // Restate's own error does not name the setting.
+  const obstacles = findObstacles({ nodes: known.nodes, running: answering, chains: segments });
+  if (obstacles.length === 0) throw error;
+  throw new PortError('unavailable', { subject: `log ${logId}`, message: describeObstacles(obstacles) });
 }
 
 const TRIES = 5;

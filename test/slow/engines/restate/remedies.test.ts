@@ -1,11 +1,14 @@
 import { test } from 'vitest';
 import { needs } from '../../../support/programs.ts';
 import { DAMAGED_METADATA_DATABASE } from '../../../support/remedies/restateCasesMetadata.ts';
-import { LOST_ZONE } from '../../../support/remedies/restateCasesNodes.ts';
+import { LEFT_READ_ONLY, LOST_ZONE } from '../../../support/remedies/restateCasesNodes.ts';
 import { RestateLab } from '../../../support/remedies/restateLab.ts';
 
 test('the lines after Next: recover a single node whose metadata database is damaged', () =>
   RestateLab.carryOut(DAMAGED_METADATA_DATABASE));
+
+test('the printed restatectl command resumes a log whose log-server was left read-only', () =>
+  RestateLab.carryOut(LEFT_READ_ONLY));
 
 test.runIf(needs('s3'))('the playbook for a lost zone restores what the archive and the survivor have', () =>
   RestateLab.carryOut(LOST_ZONE),

@@ -11,6 +11,7 @@ import type { PartitionCopies, RestateState } from '../clusterState.ts';
 import { hasStopped } from '../clusterState.ts';
 import { listAhead, reportAhead } from './aheadOfLog.ts';
 import { isDown, LOST_SERVERS } from './nodes.ts';
+import { listObstacles } from './placement.ts';
 
 const REPAIR = nextCommand('repair');
 const REBUILD = nextCommand('rebuild-metastore');
@@ -82,6 +83,11 @@ const partitionUnderReplicated: Check<RestateState> = (state) =>
     .filter(
       ({ wanted, working, unreachable, stalled }) =>
         working + (stalled.length > 0 ? 0 : unreachable) < wanted,
+    )
+    // A replica that a setting keeps Restate from placing is reported with that setting.
+    .filter(
+      ({ working, stalled }) =>
+        working === 0 || stalled.length > 0 || listObstacles(state, 'partitions').length === 0,
     )
     .map((copies) => {
       const { partitionId, working, wanted, stalled } = copies;

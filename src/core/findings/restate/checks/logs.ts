@@ -8,6 +8,7 @@ import { NOT_EXAMINED } from '../../margin.ts';
 import type { RestateState } from '../clusterState.ts';
 import { listAhead } from './aheadOfLog.ts';
 import { LOST_SERVERS } from './nodes.ts';
+import { listObstacles } from './placement.ts';
 
 const LOG_STUCK = 'restate-log-stuck';
 
@@ -132,9 +133,11 @@ function withLast({ logs, logServers }: RestateState) {
 
 /**
  * Lists the logs whose `taking` has this value, except those that cannot be sealed. Returns none if the store
- * is lost or stale, or if segments are withheld, because that problem must be fixed first.
+ * is lost or stale, or if segments are withheld or cannot be placed, because that problem must be fixed first.
  */
-function stuckLogs({ logs, metaStore, outdated, chains }: RestateState, taking: string): AssessedLog[] {
+function stuckLogs(state: RestateState, taking: string): AssessedLog[] {
+  const { logs, metaStore, outdated, chains } = state;
+  if (listObstacles(state, 'logs').length > 0) return [];
   if (metaStore.health === 'lost' || outdated !== undefined || chains?.isWithheld) return [];
   return logs.filter((log) => log.taking === taking && log.segments.at(-1)?.sealable !== false);
 }

@@ -98,3 +98,24 @@ test.for([
   const refused = plan(state, { replication: { node: 3 } });
   expect(`${endLogKind.next(refused, typedIn(['reconfigure', '0', ...flags]))}`).toMatch(advice);
 });
+
+describe('when a setting of Restate prevents a new segment', () => {
+  const drained = nodes.map((one) => (one.id === 1 ? one : { ...one, storageState: 'read-only' as const }));
+
+  test.for(['seal', 'reconfigure'] as const)(
+    '%s refuses, and names the command that changes it',
+    (command) => {
+      const refused = plan(clusterState([1, 2, 3], { nodes: drained }), {}, command);
+      const remedy = 'set-storage-state --nodes N2,N3 --storage-state read-write';
+      expect(`${endLogKind.next(refused, typedIn([command, '0']))}`).toContain(remedy);
+      expect(() => endLogKind.refuseUnlessApplicable(refused)).toThrow('because of a setting of Restate');
+    },
+  );
+
+  test('a lower replication replaces a setting that the locations cannot satisfy', () => {
+    const { chains } = clusterState([]);
+    const state = clusterState([1, 2, 3], { chains: { ...chains, defaultReplication: { zone: 2 } } });
+    expect(plan(state).remedy).toContain('location');
+    expect(stepsOf(plan(state, { replication: { node: 2 } }))).toContain('change the settings');
+  });
+});

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { assessText } from '../../../../../src/commands/assess/text.ts';
+import { assessText, nextAfterAssess } from '../../../../../src/commands/assess/text.ts';
 import { toJson } from '../../../../../src/core/codec/common.ts';
 import { assessmentSchema } from '../../../../../src/core/findings/assessment.ts';
 import type { RegisterSet } from '../../../../../src/core/registerSet.ts';
@@ -16,9 +16,11 @@ import {
   encodeChains,
   encodeNodes,
   encodePartitionTable,
+  patchNodes,
 } from '../../../../../src/engines/restate/format/encode.ts';
 import { encodeValue } from '../../../../../src/engines/restate/format/flexbuffers.ts';
 import { assertOneRestateCluster } from '../../../../../src/engines/restate/observe/identity.ts';
+import { blocksPlaybooks } from '../../../../../src/guide/advice.ts';
 import type { Repository } from '../../../../../src/repository/repository.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
 import { realClock } from '../../../../support/realClock.ts';
@@ -348,4 +350,41 @@ test('an unfinished rebuild is reported without a claim about the backups, which
   const { assessment, finding } = await assess({ registers });
   expect(finding('METASTORE_STALE')?.message).toContain('A rebuild has not yet written the chains');
   expect(assessText(assessment)).not.toMatch(/^Backup/m);
+});
+
+describe('log-servers that were left read-only', () => {
+  function drain(...ids: number[]): RegisterSet {
+    const registers = registersOfThree();
+    const changes = new Map(ids.map((id) => [id, { storageState: 'read-only' as const }]));
+    const bytes = patchNodes(registers.get(NODES).bytes, 7, changes);
+    return new Map([...registers, [NODES, { version: 7, bytes }]]);
+  }
+
+  test('are no problem if enough others are writable', async () => {
+    expect((await assess({ registers: drain(3) })).warnings).toEqual([]);
+  });
+
+  test('cause a warning while the log still takes appends', async () => {
+    const { assessment, warnings, finding } = await assess({ registers: drain(2, 3) });
+    expect(warnings).toEqual(['PLACEMENT_BLOCKED']);
+    expect(finding('PLACEMENT_BLOCKED')).toMatchObject({ severity: 'warning', servers: ['n2', 'n3'] });
+    expect(assessment.logs[0].writable).toBe(true);
+  });
+
+  test('are the only reported cause of a sealed log', async () => {
+    const { assessment, warnings, finding } = await assess({ registers: drain(2, 3), state: 'sealed' });
+    expect(warnings).toEqual(['PLACEMENT_BLOCKED']);
+    expect(finding('PLACEMENT_BLOCKED').severity).toBe('critical');
+    expect(nextAfterAssess(assessment)).toMatch(/^resolve PLACEMENT_BLOCKED/);
+  });
+
+  test('come before the recovery of a node that is down', async () => {
+    const { assessment } = await assess({
+      registers: drain(2),
+      state: 'sealed',
+      held: { 1: RECORDS, 2: RECORDS },
+    });
+    expect(nextAfterAssess(assessment)).toMatch(/^resolve PLACEMENT_BLOCKED/);
+    expect(blocksPlaybooks(assessment)).toBe(true);
+  });
 });
