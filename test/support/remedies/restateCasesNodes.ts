@@ -6,7 +6,7 @@ import { shellWords } from '../../../src/core/commandLine.ts';
 import { freePorts } from '../../../src/system/network.ts';
 import { CliSandbox } from '../cli.ts';
 import { restatectl, runRestatectl } from '../restate/restatectl.ts';
-import { eventually } from '../restate.ts';
+import { eventually, isDone } from '../restate.ts';
 import { mountSmallDisk } from '../smallDisk.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
@@ -46,6 +46,12 @@ async function replaceLostNode(lab: RestateLab): Promise<void> {
   });
 }
 
+async function changeSetting(lab: RestateLab, screen: string): Promise<void> {
+  const [, printed] = /`restatectl ([^`]+)`/.exec(screen);
+  await runRestatectl('--yes', ...shellWords(printed));
+  await lab.awaitServing();
+}
+
 const STOPPED_NODE: RestateCase = {
   accident: 'the only node is not started after a reboot',
   codes: ['METASTORE_UNREACHABLE', 'SERVER_UNREACHABLE', 'BACKUP_BEHIND'],
@@ -66,16 +72,7 @@ export const LEFT_READ_ONLY: RestateCase = {
     await lab.must('sandbox start n1');
     await lab.awaitProblem('PLACEMENT_BLOCKED');
   },
-  tasks: [
-    [
-      /resolve PLACEMENT_BLOCKED/,
-      async (lab, screen) => {
-        const [, printed] = /`restatectl ([^`]+)`/.exec(screen);
-        await runRestatectl(...shellWords(printed));
-        await lab.awaitServing();
-      },
-    ],
-  ],
+  tasks: [[/resolve PLACEMENT_BLOCKED/, changeSetting]],
 };
 
 export const LOST_ZONE: RestateCase = {
@@ -310,13 +307,31 @@ export const NODE_CASES: readonly RestateCase[] = [
   },
   {
     accident: 'the replication is raised above the number of nodes',
-    codes: ['LOG_STUCK_SEALED'],
+    codes: ['PLACEMENT_BLOCKED'],
     cause: async (lab) => {
       await lab.sandbox.cluster.setReplication({ log: { node: 2 } });
       await lab.must('sandbox kill n1');
       await lab.must('sandbox start n1');
+      await lab.awaitProblem('PLACEMENT_BLOCKED');
+    },
+    tasks: [[/resolve PLACEMENT_BLOCKED/, changeSetting]],
+  },
+  {
+    accident: 'a lost node is disabled by hand in a cluster that keeps a copy on every node',
+    codes: ['LOG_STUCK_SEALED'],
+    nodes: 3,
+    cause: async (lab) => {
+      await lab.must('repair --replication {node:3} --apply');
+      await lab.pay();
+      const id = (await lab.sandbox.idsByName()).get('n3');
+      await lab.must('sandbox wipe n3');
+      await lab.awaitProblem('LOG_NOT_WRITABLE');
+      const disable = ['set-storage-state', '--nodes', `N${id}`, '--storage-state', 'disabled', '--force'];
+      await restatectl(lab.sandbox.address('n1'), 'nodes', ...disable);
+      await eventually('the seal', () => isDone(lab.sandbox.cluster.seal({ logId: 0, reason: 'by hand' })));
       await lab.awaitProblem('LOG_STUCK_SEALED');
     },
+    tasks: [[/Start more nodes/, replaceLostNode]],
   },
   {
     accident: 'a node restarts with a wrong address of the metadata store',

@@ -82,7 +82,7 @@ export function draftEndLog(input: EndLogPlanInput): Draft<EndLogPlan> {
   const obstacles = isMarked && command === 'seal' ? [] : listObstacles(input);
   const problems =
     obstacles.length > 0
-      ? [`Restate cannot add a new segment to log ${logId}. ${describeObstacles(obstacles)}`]
+      ? [`Restate cannot add a usable segment to log ${logId}. ${describeObstacles(obstacles)}`]
       : findProblems(input, extension);
   return {
     schemaVersion: 1,

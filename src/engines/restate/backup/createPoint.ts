@@ -118,7 +118,7 @@ async function assertLogsCanResume(cluster: RestateCluster, { nodes, chains }: F
   const obstacles = findObstacles({ nodes: nodes.nodes, running, chains });
   if (obstacles.length === 0) return;
   throw refusal('E_NO_INSTANT', {
-    message: 'A restore point would stop the logs, because Restate cannot add a new segment.',
+    message: 'A restore point would stop the logs, because Restate cannot add a usable segment.',
     hint: describeObstacles(obstacles),
   });
 }

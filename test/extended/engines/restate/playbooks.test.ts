@@ -64,19 +64,21 @@ test('`sandbox load` refuses a flag for native logs', async () => {
   expect(stderr).toContain('--size');
 });
 
-test('the guide proposes restate-log-stuck for a sealed log, and that playbook recovers it', async () => {
+test('the guide proposes restate-log-stuck for a log that lacks a node, and that playbook recovers it', async () => {
   await sandbox.settled();
-  // Require more copies than there are nodes. Otherwise Restate would extend the sealed log by itself.
-  await sandbox.cluster.setReplication({ log: { node: 4 } });
-  await sandbox.cluster.seal({ logId: 0, reason: 'a test' });
+  // Require a copy on every node. Otherwise Restate would continue the logs by itself.
+  await sandbox.cli.must(0, 'repair', '--replication', '3', '--apply', '--yes');
+  await sandbox.cli.must(0, 'sandbox', 'kill', 'n3');
   const { situation, proposals } = await guided();
-  expect(situation.wrong).toBe('A log is sealed and has no successor.');
-  expect(proposals.map(({ playbook }) => playbook)).toEqual(['restate-log-stuck']);
+  expect(situation.wrong).toBe('A log takes no appends: too many of its servers are missing.');
+  expect(proposals.map(({ playbook }) => playbook)).toContain('restate-log-stuck');
   const answers = { copies: 'fewer', replication: '2', 'finish-with-fewer': 'wait' };
   const flags = await unattended('restate-log-stuck', answers);
   const ran = await sandbox.cli.run(['playbook', 'run', 'restate-log-stuck', ...flags]);
   expect([0, 3], ran.stdout + ran.stderr).toContain(ran.code);
   expect(validated<PlaybookRunResult>('playbook-run', ran.stdout).outcome).toBe('done');
+  await sandbox.cli.must(0, 'sandbox', 'start', 'n3');
+  await sandbox.settled();
   await sandbox.check();
 });
 

@@ -27,8 +27,8 @@ export const placementBlocked: Check<RestateState> = (state) => {
   const hasNoWorker = ofPartitions.some(({ names }) => names.length === 0);
   const effectOnLogs = isLogStopped
     ? `${capital(logsText(stuck))} ${inflect(stuck.length, 'takes', 'take')} no records, ` +
-      'and Restate cannot add a new segment.'
-    : 'Restate cannot add a new segment, so a log will stop when it is next sealed, for example by a restart.';
+      'and Restate cannot add a usable segment.'
+    : 'Restate cannot add a usable segment, so a log will stop when it is next sealed, for example by a restart.';
   return {
     code: 'PLACEMENT_BLOCKED',
     severity: isLogStopped || hasNoWorker ? 'critical' : 'warning',
