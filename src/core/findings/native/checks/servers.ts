@@ -50,9 +50,16 @@ const serverUnreachable = eachServer(({ server, state }, cluster) => {
   const detail = server.answer.kind === 'silent' ? ` (${server.answer.detail})` : '';
   const message =
     `${nameOf(server)} does not answer${detail}. ${holds(cluster, server.serverId)}` +
-    `${storeTraits(server).unreachableAdvice}`;
+    `${storeTraits(server).unreachableAdvice}${adviseConfiguring(server)}`;
   return { code: 'SERVER_UNREACHABLE', message };
 });
+
+/** Only the chains name such a server, and they do not record its address. */
+function adviseConfiguring(server: ObservedServer): string {
+  if (server.configured || isEnsemble(server)) return '';
+  const location = server.location || 'LOCATION';
+  return ` If it still exists, add \`{id: ${server.serverId}, url: URL, location: ${location}}\` to \`logServers\`.`;
+}
 
 function nameOf(server: ObservedServer): string {
   return storeTraits(server).describe(server.serverId);
