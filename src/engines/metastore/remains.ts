@@ -10,6 +10,7 @@ import {
   type SurvivorSource,
 } from './admin.ts';
 import { describeDifferences, hasOwnWrites } from './compareSurvivors.ts';
+import { hasLostOnlyRegisters } from './deletedRegisters.ts';
 import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
 import { digestData } from './hosts/digests.ts';
@@ -76,10 +77,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
   const candidate = filled ?? eligible[0] ?? [];
   const inventory = new Inventory(context);
   const isWhole = candidate.length === members.length;
-  // etcd lists a member as started only once it has joined this very cluster. Its disk then holds an earlier state of
-  // that cluster and no other data, even if the registers have been deleted since.
-  const hasJoined = (member: MemberStatus) => admin.kind === 'etcd' && isReplica(candidate, member);
-  const hasAllData = isWhole || members.every(hasJoined);
+  const hasAllData = isWhole || (filled === undefined && (await hasLostOnlyRegisters(context, candidate)));
   await Promise.all([
     isWhole || inventory.inspectHosts(),
     inventory.readIdleMembers(filled ?? (hasAllData ? candidate : [])),

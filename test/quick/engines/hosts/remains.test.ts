@@ -13,7 +13,7 @@ import { observeEtcd } from '../../../../src/engines/metastore/restateRemains.ts
 import { nameClusters } from '../../../../src/log/metastore/etcd/clusterNames.ts';
 
 /** `version` is that of the only register, or 0 if there is none. */
-type Data = { version: number; otherKeys: number };
+type Data = { version: number; otherKeys: number; revision?: string };
 interface Machine {
   status?: Partial<MemberStatus>;
   host?: MemberHost['state'];
@@ -41,6 +41,10 @@ function serves(voters: string[], data: Data, more: Partial<MemberStatus> = {}):
 }
 const PACKAGE_DEFAULTS = serves(['localhost'], BLANK, { memberId: 'localhost' });
 const STARTED_EMPTY = serves(ALL, BLANK);
+/** etcd knows m1 only from its initial settings. */
+const STARTED_WITHOUT_M1 = serves(ALL, BLANK, {
+  listed: STARTED_EMPTY.status.listed.map((one) => ({ ...one, hasStarted: one.name !== 'm1' })),
+});
 
 function adminOf(machines: Machine[], snapshot?: Data) {
   const dataOf = (name: string) => (ALL.includes(name) ? machines[ALL.indexOf(name)].data : snapshot);
@@ -77,6 +81,7 @@ function adminOf(machines: Machine[], snapshot?: Data) {
         sound: true,
         problems: [],
         otherKeys: data.otherKeys,
+        revision: data.revision,
         registers: toRegisters(data),
       };
     },
@@ -118,7 +123,7 @@ describe('members that serve without registers', () => {
     expect(await plan(ALL.map(() => serves(ALL, BLANK, { lacksLogin: true })))).toMatchObject({
       start: 'empty',
     });
-    expect(await plan([{ host: 'down' }, STARTED_EMPTY, STARTED_EMPTY])).toMatchObject({
+    expect(await plan([{ host: 'down' }, STARTED_WITHOUT_M1, STARTED_WITHOUT_M1])).toMatchObject({
       start: 'empty',
       postponed: ['m1'],
       leavesWork: true,
@@ -132,6 +137,21 @@ describe('members that serve without registers', () => {
     });
     const used = serves(ALL, { version: 0, otherKeys: 9 });
     expect(await plan([{ data: OLD }, used, used])).toMatchObject({ from: 'm1', consents: ['m2', 'm3'] });
+  });
+
+  test.each([
+    ['are kept if a stopped member has an earlier state of them', '40', undefined],
+    ['give way to a stopped member that has joined them, if its disk has a later revision', '60', 'm1'],
+  ])('%s', async (_, revision, from) => {
+    const deleted = serves(ALL, { version: 0, otherKeys: 4, revision: '50' });
+    const { chosen, serving } = await observeEtcd(
+      adminOf([{ data: { ...OLD, revision } }, deleted, deleted]),
+      {
+        given: [],
+        replace: [],
+      },
+    );
+    expect([chosen?.name, serving.length]).toEqual([from, from ? 0 : 2]);
   });
 
   test('make a saved plan obsolete once they are written to', async () => {
