@@ -24,6 +24,8 @@ export interface PlanTarget {
   readonly hasRepository: boolean;
   /** Names the MetaStore to which a plan with this evidence writes. */
   nameMetaStore(evidence: EvidenceOptions): string;
+  /** Asks the cluster which MetaStore it uses. That store is the target from then on. */
+  locateMetaStore(): Promise<void>;
   /** Throws `E_WRONG_CLUSTER` if the plan was made for another cluster or another engine. */
   assertOwns(plan: Plan, isResumed?: boolean): void;
   /**
@@ -162,7 +164,7 @@ export async function applyPlan<P extends Plan, Connection>(
 ): Promise<ExitCode> {
   const { plan } = saved;
   const target = app.planTarget(connection);
-  showPlan(app, target, saved, kind);
+  await showPlan(app, target, saved, kind);
   kind.refuseUnlessApplicable(plan);
   if (!hasWork(plan)) {
     const targetMetaStore = target.nameMetaStore(saved.evidence);
@@ -191,7 +193,7 @@ export async function resumeRun<P extends Plan, Connection>(
   kind: PlanKind<P, never>,
 ): Promise<ExitCode> {
   const target = app.planTarget(connection);
-  showPlan(app, target, saved, kind);
+  await showPlan(app, target, saved, kind);
   const [{ tasks }] = await Promise.all([target.compareConfig(saved.plan), target.assertChangeable(saved)]);
   return print(app, await runPlan(app, connection, saved, kind), tasks);
 }
@@ -281,13 +283,14 @@ function textAfter(
 }
 
 /** Prints a plan that is about to be run. Throws if it is for another cluster. */
-function showPlan<P extends Plan>(
+async function showPlan<P extends Plan>(
   app: Cli,
   target: PlanTarget,
   { plan, evidence, targetMetaStore, begun }: SavedPlan<P> & { readonly begun?: string },
   kind: PlanKind<P, never>,
-): void {
+): Promise<void> {
   target.assertOwns(plan, begun !== undefined);
+  if (targetMetaStore !== target.nameMetaStore(evidence)) await target.locateMetaStore();
   const metaStore = target.nameMetaStore(evidence);
   app.reporter.text(reviewText(kind, plan, { ...target, metaStore }, app.out));
   // Another machine may know the same MetaStore by another address, so this is not refused.

@@ -71,7 +71,9 @@ function metaStoreText({ metaStore, cluster, findings, logs }: Assessment): stri
     return [`MetaStore   WARN  ${kind}, no access`];
   const [word, state] =
     health === 'lost' &&
-    !['METASTORE_UNREACHABLE', 'METASTORE_ACCESS_FAILED', 'METASTORE_SPLIT'].includes(wrong?.code ?? '')
+    !['METASTORE_UNREACHABLE', 'METASTORE_ACCESS_FAILED', 'METASTORE_SPLIT', 'METASTORE_TAKEN'].includes(
+      wrong?.code ?? '',
+    )
       ? ['LOST', without.length === 0 ? '' : `; it has no chain of ${logsText(without)}`]
       : wrong === undefined
         ? [health === 'ok' ? 'OK' : 'WARN', '']
@@ -85,6 +87,7 @@ const METASTORE_STATES: Readonly<Record<string, string>> = {
   METASTORE_ACCESS_FAILED: ', no access',
   METASTORE_SPLIT: ', split into several clusters',
   METASTORE_DIVERGED: ', its members hold different data',
+  METASTORE_TAKEN: ', taken by another cluster',
   METASTORE_STALE: ', out of date',
   METASTORE_FILLING: ', full or almost full',
 };

@@ -4,6 +4,7 @@ import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
 import { isGapOpen } from '../../core/findings/restate/checks/backups.ts';
 import { isStoppedBySetting } from '../../core/findings/restate/checks/placement.ts';
+import { findWrongStore } from '../../core/findings/restate/findings.ts';
 import { adviseOnSilentNodes, withTaskFirst } from '../../core/findings/restate/silentNodes.ts';
 import { describeService } from '../../core/findings/service.ts';
 import { capital, folded, listed, listOf, logsText } from '../../core/text.ts';
@@ -240,6 +241,8 @@ function withoutRestateCommand(assessment: Assessment): string {
   const { findings } = assessment;
   const split = findings.filter(({ code }) => code === 'METASTORE_SPLIT');
   if (split.length > 0) return adviseRemedy(split);
+  const wrongStore = findWrongStore(findings);
+  if (wrongStore !== undefined) return adviseRemedy([wrongStore]);
   if (isStoppedBySetting(findings)) return adviseRemedy(findings);
   const down = findings.filter(({ code }) => code === 'SERVER_UNREACHABLE');
   if (down[0] !== undefined) {

@@ -88,7 +88,11 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     cluster: connection.config.cluster,
     runs,
     hasRepository: connection.config.repository !== undefined,
-    nameMetaStore: (evidence) => nameTarget(connection.config, evidence),
+    nameMetaStore: (evidence) =>
+      connection.engine === 'restate' ? nameStoreInUse(connection) : nameTarget(connection.config, evidence),
+    locateMetaStore: async () => {
+      if (connection.engine === 'restate') await connection.cluster.locateStore();
+    },
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
     compareConfig: async ({ kind }) => {
       const { differences, tasks } = await compareConfig(connection, { patienceMs: COMPARE_MS });
@@ -206,6 +210,15 @@ export function nameTarget(config: AnyConfig, { into }: EvidenceOptions): string
   // The paths in the evidence are already absolute.
   const metaStore = metaStoreAt(into, config, (path) => path);
   return metaStore === undefined ? withoutSecrets(into) : nameMetaStore(metaStore);
+}
+
+/** Restate's nodes may use another store than the configured one. */
+function nameStoreInUse({ cluster, config: { metaStore } }: RestateConnection): string {
+  const { kind, endpoints } = cluster.registers.description;
+  if (kind !== 'etcd') return nameMetaStore({ kind: kind === 'object-store' ? kind : 'builtin' });
+  const isConfigured =
+    metaStore.kind === 'etcd' && endpoints.some((one) => metaStore.endpoints.includes(one));
+  return isConfigured ? nameMetaStore(metaStore) : "the etcd that the cluster's nodes use";
 }
 
 function nameMetaStore(metaStore: AnyConfig['metaStore']): string {

@@ -115,7 +115,8 @@ export async function verifyRestate(request: RestateVerifyRequest): Promise<Veri
   const assessment = await assessRestate({ ...request, comparesLsns: true });
   // If the metadata store is lost, which is already a finding, the nodes' caches show where the records
   // belong.
-  const readKnown = async () => decodeSet('store', 'the store', (await readRegisters(cluster)).set).set;
+  const readKnown = async () =>
+    decodeSet('store', 'the store', (await readRegisters(cluster, request)).set).set;
   const before = await readKnown();
   const tails = await TaskPool.each(
     [...(before.chains?.logs.keys() ?? [])],

@@ -29,6 +29,8 @@ export interface Comparison {
   readonly tasks: readonly string[];
   /** Why the store could not list its members. */
   readonly failure?: Failure | undefined;
+  /** Set if the nodes of a Restate cluster could not be asked. */
+  readonly isIncomplete?: boolean;
   /** The newest record in the repository, and the description of the running store if it differs from that. */
   readonly record?: StoreRecord | undefined;
   readonly unrecorded?: StoreRecord | undefined;
@@ -46,7 +48,22 @@ interface CompareOptions {
 /** Changes nothing. A store or a repository that cannot be read only leaves less to compare. */
 export async function compareConfig(
   connection: AnyConnection,
-  { patienceMs = Infinity, record: known }: CompareOptions = {},
+  options: CompareOptions = {},
+): Promise<Comparison> {
+  if (connection.engine === 'native') return await compareStore(connection, options);
+  const { compareRestate } = await import('../restate/observe/compareConfig.ts');
+  const [store, { differences, isComplete }] = await Promise.all([
+    compareStore(connection, options),
+    compareRestate(connection, options.patienceMs ?? Infinity),
+  ]);
+  // The members of an etcd that the nodes do not use are of no interest.
+  if (differences.some(({ subject }) => subject === 'store')) return { ...NO_DIFFERENCES, differences };
+  return { ...store, differences: [...store.differences, ...differences], isIncomplete: !isComplete };
+}
+
+async function compareStore(
+  connection: AnyConnection,
+  { patienceMs = Infinity, record: known }: CompareOptions,
 ): Promise<Comparison> {
   const { metaStore, timeouts } = connection.config;
   const config = { metaStore, timeouts: { requestMs: Math.min(patienceMs, timeouts.requestMs) } };

@@ -20,7 +20,8 @@ export async function watchDifferences(
       const comparison = await compareConfig(connection, { record });
       const messages = comparison.differences.map(({ message }) => message);
       if (messages.length > 0) alarms.update('configOutdated', null, messages.join(' '));
-      else if (comparison.failure === undefined) alarms.clear(null, 'configOutdated');
+      else if (comparison.failure === undefined && !comparison.isIncomplete)
+        alarms.clear(null, 'configOutdated');
       record = (await recordStore(connection, comparison)) ? comparison.unrecorded : comparison.record;
       return everyMs;
     },

@@ -3,9 +3,10 @@ import { findDivergence } from '../../core/findings/divergence.ts';
 import { findFilling } from '../../core/findings/metaStore.ts';
 import { listAnswered, type NodeEvidence } from '../../core/restate/evidence.ts';
 import { describeSign, type SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
+import { describeOtherOwner } from '../../core/restate/nodes/storeInUse.ts';
 import { sameAddress } from '../../core/restate/rebuild/setEvidence.ts';
 import { judgeStandby, type StandbyObservation } from '../../core/restate/standby/standbyHealth.ts';
-import { SCHEMA } from '../../core/restate/values.ts';
+import { NODES, SCHEMA } from '../../core/restate/values.ts';
 import { momentText, plural } from '../../core/text.ts';
 import { describeNonVoters } from '../../core/voters.ts';
 import { classifyAccessFailure } from '../../system/accessFailure.ts';
@@ -14,7 +15,8 @@ import { describeUnusable, usableAdmins } from '../restate/client/adminApi.ts';
 import type { NodeControl } from '../restate/cluster.ts';
 import type { RestateContext } from '../restate/context.ts';
 import { cachedNodes } from '../restate/observe/identity.ts';
-import { detectStoreKind } from '../restate/observe/observe.ts';
+import { detectStoreKind } from '../restate/observe/locateStore.ts';
+import { readOtherOwner } from '../restate/observe/otherOwner.ts';
 import { probeSnapshots } from '../restate/observe/partitionSnapshots.ts';
 import { assertTakesChains } from '../restate/registers/extend.ts';
 import { findCurrentCluster, observeStandby } from '../restate/standby/observe.ts';
@@ -27,7 +29,7 @@ import { type DoctorCheck, failed, passed, preventing, warned } from './result.t
  * backups, and who can stop and start the nodes.
  */
 export async function examineRestate(context: RestateContext): Promise<DoctorCheck[]> {
-  const nodes = await context.cluster.observe();
+  const [nodes] = await Promise.all([context.cluster.observe(), context.cluster.locateStore()]);
   const standby = await ignorePortError(() => findStandbyOf(context));
   // A standby has a fingerprint of its own, while its configuration names production's.
   const expected = standby ? { ...context, fingerprint: BigInt(standby.state.fingerprint) } : context;
@@ -44,7 +46,7 @@ export async function examineRestate(context: RestateContext): Promise<DoctorChe
     ...checkVersions(nodes),
     ...clockChecks(await readNodeClocks(context, answering)),
     preventing(await checkAdminApi(context), 'objects'),
-    await checkStore(context),
+    await checkStore(expected, nodes),
     preventing(await checkBackups(context), 'restore', 'objects'),
     ...(await checkPartitionSnapshots(context)),
     preventing(await checkProcessControl(context), 'nodes'),
@@ -148,7 +150,8 @@ async function checkAdminApi({ cluster }: RestateContext): Promise<DoctorCheck> 
   return failed(check, `${describeUnusable(admins)}${advice}`);
 }
 
-async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
+async function checkStore(context: RestateContext, nodes: readonly NodeEvidence[]): Promise<DoctorCheck> {
+  const { cluster } = context;
   const { registers } = cluster;
   const check = `Metadata store (${registers.description.kind})`;
   try {
@@ -156,7 +159,7 @@ async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
     const down = members.filter(({ state }) => state !== 'ok').map(({ id }) => id);
     if (health === 'lost') {
       const error = await attempt(() => registers.readAll());
-      if (registers.description.kind === 'object-store' && isPortError(error)) throw error;
+      if (detectStoreKind(registers) !== 'builtin' && members.length === 0 && isPortError(error)) throw error;
       const obstacle = classifyAccessFailure(error)
         ? messageOf(error)
         : members.find((one) => one.obstacle)?.obstacle;
@@ -167,6 +170,8 @@ async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
     }
     const [diverged] = findDivergence({ members });
     if (diverged !== undefined) return failed(check, diverged.message);
+    const other = readOtherOwner(await registers.get(NODES), nodes, context);
+    if (other !== undefined) return failed(check, describeOtherOwner(other, context.name));
     const [filling] = findFilling({ kind: registers.description.kind, members });
     if (filling !== undefined) return warned(check, filling.message);
     const nonVoters = describeNonVoters({ kind: registers.description.kind, members });
@@ -174,7 +179,8 @@ async function checkStore({ cluster }: RestateContext): Promise<DoctorCheck> {
       return warned(check, nonVoters);
     if (health === 'degraded') return warned(check, `some members are unhealthy: ${down.join(', ')}`);
     await assertTakesChains(cluster);
-    return passed(check, `accepts writes, ${plural(members.length, 'member')}`);
+    const route = members.length === 0 ? ' through the nodes' : `, ${plural(members.length, 'member')}`;
+    return passed(check, `accepts writes${route}`);
   } catch (error) {
     if (!isPortError(error)) throw error;
     return failed(check, error.message);

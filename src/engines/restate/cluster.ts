@@ -15,6 +15,7 @@ import type {
 import type { NewRecord, StoredRecord } from '../../core/restate/logs/records.ts';
 import type { Capabilities } from '../../core/restate/nodes/compatibility.ts';
 import type { SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
+import type { StoreInUse } from '../../core/restate/nodes/storeInUse.ts';
 import type { ArchivedRecord } from '../../core/restate/restore/history.ts';
 import type { ExtendRequest, Loglet, Replication, Value } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
@@ -129,15 +130,21 @@ export interface RecordAccess {
  */
 export interface RestateCluster {
   readonly kind: 'restate';
-  /** The cluster's MetaStore, accessed as the configuration specifies. */
+  /** The cluster's MetaStore: the configured one, unless `locateStore` has found another. */
   readonly registers: RegisterStore;
   readonly records: RecordAccess;
 
   /**
-   * Queries every configured address and every address in the nodes' own caches. Never throws for an
-   * unreachable node.
+   * Asks the nodes which metadata store they use. If it is not the configured one, `registers` reaches it through
+   * the nodes from now on. If they do not say, `registers` stays as it is.
    */
-  observe(): Promise<readonly NodeEvidence[]>;
+  locateStore(): Promise<StoreInUse>;
+
+  /**
+   * Queries every configured address and every address in the nodes' own caches. Never throws for an
+   * unreachable node. The `further` addresses belong to the cluster from now on.
+   */
+  observe(further?: readonly string[]): Promise<readonly NodeEvidence[]>;
 
   /**
    * Asks one node who it is and which versions of the registers it caches. This is much cheaper than

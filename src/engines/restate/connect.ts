@@ -111,6 +111,7 @@ function openCluster(
   return new GrpcRestateCluster({
     addresses: config.addresses,
     nodes: config.nodes,
+    expected: config.cluster,
     requestTimeoutMs: config.timeouts.requestMs,
     tls: credentialsNow(config.tls ?? {}, warnOfRenewal(context.reporter)),
     ...omitUndefined({ dial: config.dial, resolve, registers, addressBook }),

@@ -13,11 +13,11 @@ import type {
   SequencerStatus,
 } from '../../core/restate/evidence.ts';
 import type { SignOfLife } from '../../core/restate/nodes/signsOfLife.ts';
-import { CHAINS, type ExtendRequest, formatReplication } from '../../core/restate/values.ts';
+import type { StoreInUse } from '../../core/restate/nodes/storeInUse.ts';
+import { type ExtendRequest, formatReplication } from '../../core/restate/values.ts';
 import type { RegisterStore } from '../../log/registerStore.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
-import { withMethods } from '../../system/ports.ts';
 import { adminAddresses, checkAdmins, queryAdmin, readSubscription } from './client/adminApi.ts';
 import { readApplicationSettings } from './client/applicationSettings.ts';
 import { RestateClient, type RestateClientOptions } from './client/client.ts';
@@ -50,18 +50,14 @@ import type { AddressBook } from './nodes/addressBook.ts';
 import { provisionWithoutPartitions } from './nodes/provision.ts';
 import { KnownAddresses } from './observe/knownAddresses.ts';
 import { findSignsOfLife, type LivenessProbe } from './observe/liveness.ts';
+import { type ConfiguredStore, StoreLocator } from './observe/locateStore.ts';
 import { BuiltinStore } from './registers/builtinStore.ts';
 import { askAsClient, type ClientView } from './registers/clientView.ts';
-import { NodeRegisters } from './registers/nodeRegisters.ts';
 
-interface RestateClusterOptions extends RestateClientOptions {
+interface RestateClusterOptions extends RestateClientOptions, ConfiguredStore {
   readonly addresses: readonly string[];
   /** The nodes that the configuration names. */
   readonly nodes?: readonly { readonly name: string; readonly address: string }[];
-  /** The store to use if the registers are not accessed through the nodes. It is closed with the cluster. */
-  readonly registers?: RegisterStore;
-  /** The nodes keep the registers in an object store. */
-  readonly keepsObjects?: boolean;
   readonly addressBook?: AddressBook;
 }
 
@@ -78,10 +74,7 @@ const CALLS_AT_A_TIME = 64;
 
 export class GrpcRestateCluster implements RestateCluster {
   readonly kind = 'restate';
-  readonly registers: RegisterStore;
   readonly records: Fabric;
-  /** The chains register as it was last read, by any caller. */
-  lastChains: RegisterValue | undefined;
   /** The connections to the nodes. They are closed with the cluster. */
   readonly client: RestateClient;
   readonly #known: KnownAddresses;
@@ -89,6 +82,7 @@ export class GrpcRestateCluster implements RestateCluster {
   readonly #requestTimeoutMs: number;
   readonly #addressBook: AddressBook | undefined;
   readonly #query: Query = (text) => askTables(this.client, this.#known.distinct(), text);
+  readonly #stores: StoreLocator;
   #view: Promise<ClientView> | undefined;
 
   constructor(options: RestateClusterOptions) {
@@ -98,26 +92,24 @@ export class GrpcRestateCluster implements RestateCluster {
     this.#addressBook = options.addressBook;
     this.#known = new KnownAddresses(options.addresses.map(normalAddress));
     this.#names = new Map(options.nodes?.map(({ name, address }) => [normalAddress(address), name]));
-    const throughNodes = () =>
-      options.keepsObjects === true
-        ? new NodeRegisters(this.client, () => this.#known.distinct(), 'object-store')
-        : new BuiltinStore(this.client, () => this.#known.distinct());
-    const registers = options.registers ?? throughNodes();
-    this.registers = withMethods(registers, {
-      get: async (key) => {
-        const value = await registers.get(key);
-        if (key === CHAINS) this.lastChains = value;
-        return value;
-      },
-      readAll: async () => {
-        const all = await registers.readAll();
-        this.lastChains = all.get(CHAINS);
-        return all;
-      },
-    });
+    this.#stores = new StoreLocator(this.client, () => this.#known.distinct(), options);
   }
 
-  async observe(): Promise<readonly NodeEvidence[]> {
+  get registers(): RegisterStore {
+    return this.#stores.current;
+  }
+
+  /** The chains register as it was last read, by any caller. */
+  get lastChains(): RegisterValue | undefined {
+    return this.#stores.lastChains;
+  }
+
+  locateStore(): Promise<StoreInUse> {
+    return this.#stores.locate(this);
+  }
+
+  async observe(further: readonly string[] = []): Promise<readonly NodeEvidence[]> {
+    this.#known.add(further.map(normalAddress));
     const seen = new Map<string, NodeEvidence>();
     const found = new Set(this.#known.all());
     let asked = [...found];
@@ -354,7 +346,7 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async close(): Promise<void> {
-    await this.registers.close();
+    await this.#stores.configured.close();
     await this.records.close();
     this.client.close();
   }

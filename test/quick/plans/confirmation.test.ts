@@ -33,6 +33,7 @@ async function confirmation(
     cluster: plan.cluster,
     hasRepository,
     nameMetaStore: () => metaStore,
+    locateMetaStore: async () => {},
     assertOwns: () => {},
     assertChangeable: async () => {},
     compareConfig: async () => ({ warnings: [], tasks: [] }),

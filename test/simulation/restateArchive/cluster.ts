@@ -54,6 +54,7 @@ export class ModelCluster {
       registers: { readAll: call(() => this.registers()), versions: call(versions) },
       records: { read: call(this.#read), askSequencer: call(this.#askSequencer) },
       observe: call(() => IDS.map((id) => this.#observe(node(id).address))),
+      locateStore: async () => ({ is: 'configured' }),
       observeNode: call((address: string) => this.#observe(address)),
       identify: call((address: string) => this.#identify(address)),
       copies: call(this.#copies),

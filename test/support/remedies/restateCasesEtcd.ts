@@ -2,6 +2,9 @@ import { execFile } from 'node:child_process';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
+import { parse } from 'yaml';
+import { NODES } from '../../../src/core/restate/values.ts';
+import { encodeNodes } from '../../../src/engines/restate/format/encode.ts';
 import { openSandbox, urlOf } from '../../../src/lab/sandbox/layout.ts';
 import { readState, startProcess } from '../../../src/lab/sandbox/processes.ts';
 import { realClock } from '../realClock.ts';
@@ -34,8 +37,40 @@ async function restartMember(
   });
 }
 
+export const MOVED_TO_ETCD: RestateCase = {
+  programs: ['etcd'],
+  accident: 'etcd comes back empty, and the configuration still names the built-in store',
+  codes: ['METASTORE_LOST', 'CONFIG_OUTDATED'],
+  cause: async (lab) => {
+    await lab.must('sandbox lose-metastore');
+    await lab.configure((config) => Object.assign(config, { metaStore: { kind: 'builtin' } }));
+  },
+  tasks: [
+    [
+      /resolve CONFIG_OUTDATED/,
+      (lab, screen) => {
+        const [line] = /(?<=`)metaStore: [^`]+/.exec(screen.replaceAll(/\s+/g, ' '));
+        return lab.configure((config) => Object.assign(config, parse(line)));
+      },
+    ],
+  ],
+};
+
 /** Mistakes in the operation of the etcd that holds the metadata. */
 export const ETCD_CASES: readonly RestateCase[] = [
+  MOVED_TO_ETCD,
+  {
+    programs: ['etcd'],
+    accident: 'another cluster provisions itself in the emptied etcd',
+    codes: ['METASTORE_TAKEN', 'METASTORE_LOST'],
+    cause: async (lab) => {
+      await lab.must('sandbox lose-metastore');
+      const nodes = { version: 1, clusterName: 'staging', fingerprint: 8n, features: [], nodes: [] };
+      const value = { version: 1, bytes: encodeNodes(nodes, 1n) };
+      await lab.sandbox.cluster.registers.compareAndSet(NODES, undefined, value);
+    },
+    tasks: [[/Then empty this store/, (lab) => lab.must('sandbox lose-metastore')]],
+  },
   {
     ...ON_ETCD,
     accident: 'a replaced etcd member starts as a cluster of its own',

@@ -102,6 +102,7 @@ export function standingCluster({
       versions: async () => new Map([...(await readAll())].map(([key, { version }]) => [key, version])),
       health: async () => ({ health, members }),
     },
+    locateStore: async () => ({ is: 'configured' }),
     observe: async () => IDS.map(evidenceOf),
     identify: async (address: string) => {
       const answer = IDS.map(evidenceOf).find((one) => one.address === address)?.answer;

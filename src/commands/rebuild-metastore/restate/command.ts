@@ -7,10 +7,16 @@ import type { ExitCode } from '../../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../../core/errors.ts';
 import { IF_METADATA_DAMAGED } from '../../../core/findings/restate/silentNodes.ts';
 import { splitList } from '../../../core/quantities.ts';
+import { describeStore } from '../../../core/restate/nodes/storeInUse.ts';
+import {
+  adviseListing,
+  lacksMetadataServers,
+  NO_METADATA_SERVERS,
+} from '../../../core/restate/nodes/unlistedNodes.ts';
 import { IDEMPOTENT_SHARDING } from '../../../core/restate/rebuild/provisioning.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS } from '../../../core/restate/values.ts';
-import { inflect, listOf, plural } from '../../../core/text.ts';
+import { CHAINS, NODES } from '../../../core/restate/values.ts';
+import { inflect, listed, listOf, plural } from '../../../core/text.ts';
 import { refuseDivergence } from '../../../engines/common/memberAgreement.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
@@ -54,7 +60,9 @@ export async function rebuildRegisters(
   if (connection.fingerprint === undefined)
     ifNotReplaced = await assertMayBeRebuilt(withObservedFingerprint(connection, observation), evidence);
   await assertNotSealed(connection, observation);
-  if (newEtcd === undefined) {
+  if (newEtcd !== undefined) await assertEtcdInUse(connection);
+  else {
+    assertMayBeBuiltIn(observation);
     assertExamined(observation.store);
     assertNoneIgnored(observation, remains);
     refuseDivergence(observation.store.health);
@@ -78,7 +86,37 @@ export async function rebuildRegisters(
     newEtcd,
     ifNotReplaced,
   });
+  assertListed(plan, observation);
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
+}
+
+async function assertEtcdInUse({ cluster }: RestateConnection): Promise<void> {
+  const inUse = await cluster.locateStore();
+  if (inUse.is !== 'other') return;
+  throw refusal('E_CONFIG', {
+    message: `The nodes use ${describeStore(inUse.store)}, and not the etcd that this command would replace.`,
+    hint: 'Run `vlog-dr assess`, which shows how to correct `metaStore`.',
+  });
+}
+
+function assertMayBeBuiltIn({ store, evidence: { observed, sets } }: RestateObservation): void {
+  if (store.kind !== 'builtin' || store.state === 'serves') return;
+  if (!lacksMetadataServers(observed, newestCopy(NODES, sets)?.set.nodes)) return;
+  throw refusal('E_CONFIG', { message: NO_METADATA_SERVERS, hint: 'Then run `vlog-dr assess`.' });
+}
+
+/** Otherwise the run would stop at such a node, after it has stopped others. */
+function assertListed({ nodes, decision }: RegistersPlan, { locations }: RestateObservation): void {
+  const unlisted = nodes.filter(
+    ({ name, setAside, restart }) => (setAside || restart) && locations.every((one) => one.name !== name),
+  );
+  if (unlisted.length === 0 || decision !== 'apply') return;
+  throw refusal('E_CONFIG', {
+    message:
+      `The recovery must restart ${listed(unlisted.map(({ name }) => name))}, ` +
+      'which the configuration does not list.',
+    hint: `${adviseListing(unlisted)} Then plan again.`,
+  });
 }
 
 /** A copy of etcd is used only to create a new one, which the stopped run has already done from an older copy. */

@@ -6,6 +6,7 @@ import type {
 } from '../../../core/restate/application/recoveredServices.ts';
 import type { LostMajority } from '../../../core/restate/nodes/lostMajority.ts';
 import { identify } from '../../../core/restate/nodes/nodeTable.ts';
+import { FREE_THE_STORE } from '../../../core/restate/nodes/storeInUse.ts';
 import { rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { findReplacement, findSealedProduction } from '../../../engines/assess/restate/moves.ts';
 import { observeLostMajority } from '../../../engines/restate/archive/lostMajority.ts';
@@ -14,6 +15,7 @@ import type { RestateContext } from '../../../engines/restate/context.ts';
 import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
 import { findIgnoredRegisters } from '../../../engines/restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
+import { describeTakenStore } from '../../../engines/restate/observe/otherOwner.ts';
 import { findOnlyCopies } from '../../../engines/restate/observe/recoverServices.ts';
 import { findShiftedLogs } from '../../../engines/restate/observe/shiftedLogs.ts';
 
@@ -39,6 +41,10 @@ export async function observeForRebuild(
     deps.cluster,
     await observeRestate(deps, { ...extra, backedUpEnds: backedUp?.ends }, remains),
   );
+  if (observed.store.other !== undefined) {
+    const message = await describeTakenStore(deps, observed.store.other, observed.nodes);
+    throw refusal('E_WRONG_CLUSTER', { message, hint: FREE_THE_STORE });
+  }
   const split =
     observed.store.kind === 'builtin'
       ? findSplitStore(observed.store.health, observed.evidence.sets)

@@ -1,4 +1,5 @@
 import { nextCommand } from '../../commandLine.ts';
+import { FREE_THE_STORE } from '../../restate/nodes/storeInUse.ts';
 import { type Explanation, REBUILD } from './explanation.ts';
 
 /** The findings about a whole cluster and its MetaStore. They invalidate the advice for single logs. */
@@ -73,6 +74,16 @@ export const CONTROL_PLANE_FINDINGS = {
     remedy:
       'Stop the members of the outdated clusters. On etcd and ZooKeeper, `vlog-dr guide` then adds them to the current one.',
     weighs: 'risk',
+  },
+  METASTORE_TAKEN: {
+    severity: 'critical',
+    engines: ['restate'],
+    meaning:
+      "Restate: another cluster has provisioned itself in this cluster's etcd or bucket. " +
+      'vlog-dr neither backs up nor overwrites its metadata.',
+    summary: 'Another cluster has taken the metadata store.',
+    doNot: 'Do not reconfigure a log, and do not register a deployment.',
+    remedy: FREE_THE_STORE,
   },
   METASTORE_DIVERGED: {
     severity: 'critical',

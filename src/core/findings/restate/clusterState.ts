@@ -27,6 +27,8 @@ export interface RestateState
   readonly shiftedLogs?: readonly ShiftedLog[] | undefined;
   /** Present if etcd refused this machine. Its contents are then unknown, not lost. */
   readonly storeAccessFailure: AccessFailure | undefined;
+  /** Describes the cluster that has taken the store, if one has. No other field is derived from its registers. */
+  readonly taken?: string | undefined;
   /** The configuration file of the standby. */
   readonly standbyConfig?: string | undefined;
   /** Why the store is out of date, if it is. */

@@ -48,7 +48,16 @@ const NEED_DECISION: ReadonlySet<string> = new Set<FindingCode>([
   'PLACEMENT_BLOCKED',
 ]);
 
+/** The finding, if any, which says that the store is not this cluster's. No command helps until that is corrected. */
+export function findWrongStore(findings: Assessment['findings']): Assessment['findings'][number] | undefined {
+  return findings.find(
+    ({ code, severity }) =>
+      code === 'METASTORE_TAKEN' || (code === 'CONFIG_OUTDATED' && severity === 'critical'),
+  );
+}
+
 function chooseNext(findings: Assessment['findings']): Assessment['next'] {
+  if (findWrongStore(findings) !== undefined) return null;
   // No other advice holds while the addresses lead to several clusters.
   const split = findings.filter(({ code }) => code === 'WRONG_CLUSTER' || code === 'METASTORE_SPLIT');
   for (const { severity, code, playbook, next } of [...split, ...findings]) {
@@ -62,7 +71,9 @@ export function judgeCluster(
   servers: Assessment['logServers'],
   findings: readonly Finding[],
 ): Assessment['verdict'] {
-  const isLost = findings.some(({ code }) => code === 'CLUSTER_LOST' || code === 'CLUSTER_REPLACED');
+  const isLost = findings.some(({ code }) =>
+    ['CLUSTER_LOST', 'CLUSTER_REPLACED', 'METASTORE_TAKEN'].includes(code),
+  );
   const isSilent = servers.every(
     ({ state, node }) => state === 'unreachable' && node?.accessFailure === undefined,
   );

@@ -21,6 +21,7 @@ import { listSubscriptions } from '../../restate/format/subscriptions.ts';
 import { withReachableClusters } from '../../restate/moments/unlisted.ts';
 import { findIgnoredRegisters } from '../../restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../restate/observe/observe.ts';
+import { describeTakenStore } from '../../restate/observe/otherOwner.ts';
 import { findMomentBeforeRollback } from '../../restate/observe/rollback.ts';
 import { findShiftedLogs } from '../../restate/observe/shiftedLogs.ts';
 import { outdatedStore } from '../../restate/registers/cached.ts';
@@ -127,6 +128,7 @@ export async function assessOnce(
     shiftedLogs: lsns?.shifted,
     standbyConfig: context.standbyConfig,
     storeAccessFailure: store.accessFailure,
+    taken: store.other && (await describeTakenStore(context, store.other, observation.nodes)),
     evidence,
     rebuilt,
     chains: newestCopy(CHAINS, evidence.sets)?.set.chains,
@@ -142,7 +144,10 @@ export async function assessOnce(
     ],
   });
   const revised = await withRepository(context, { observation, findings: checked });
-  const differences = reportDifferences((await given.differences) ?? []);
+  const differences = reportDifferences((await given.differences) ?? []).filter(({ message }) =>
+    // A check reports a difference itself if it keeps the store from being read.
+    revised.every((finding) => finding.message !== message),
+  );
   const findings = [...revised, ...(reads?.report(revised) ?? []), ...differences];
   const isUnusable =
     store.state !== 'serves' && isStoreHidden({ ...state, storeAccessFailure: store.accessFailure });

@@ -19,7 +19,7 @@ import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { orUnreadable } from '../observe/backedUp.ts';
-import { detectStoreKind } from '../observe/observe.ts';
+import { detectStoreKind } from '../observe/locateStore.ts';
 import { describeFollowedArchive } from './summary.ts';
 import { readNewestHeld, surveySurvivors } from './survivors.ts';
 

@@ -10,6 +10,7 @@ import type { RegistersBackup } from '../../common/restateReports.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
+import { assertOwnStore } from '../observe/otherOwner.ts';
 import { mergeNewest, outdatedStore } from '../registers/cached.ts';
 
 /**
@@ -50,7 +51,7 @@ export interface TakenSet {
 
 /** Throws if neither the store nor any cache has the registers, or if they belong to another cluster. */
 export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner): Promise<TakenSet> {
-  const { set, ...from } = await readRegisters(cluster);
+  const { set, ...from } = await readRegisters(cluster, expected);
   if (!set.has(NODES))
     throw new DrError('E_METASTORE_UNAVAILABLE', {
       message:
@@ -74,10 +75,17 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
  * Reads a consistent set of registers from the store. If the store is down, takes the newest copy of each
  * register from the nodes' caches instead. Registers that no node caches (leader epochs, rules) are then
  * missing, which `source` indicates.
+ *
+ * Throws if another cluster has taken the store. The caches are no substitute then, because the nodes may have
+ * read that cluster's registers into them.
  */
-export async function readRegisters(cluster: RestateCluster): Promise<Omit<TakenSet, 'owner'>> {
-  const observed = await cluster.observe();
+export async function readRegisters(
+  cluster: RestateCluster,
+  expected: ExpectedOwner,
+): Promise<Omit<TakenSet, 'owner'>> {
+  const [observed] = await Promise.all([cluster.observe(), cluster.locateStore()]);
   const set = await attempt(() => cluster.registers.readAll());
+  if (!isPortError(set)) assertOwnStore(set.get(NODES), observed, expected);
   const problem = isPortError(set)
     ? set.message
     : outdatedStore(new Map(Object.entries(listVersions(set))), observed);

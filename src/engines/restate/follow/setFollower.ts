@@ -64,6 +64,8 @@ export class SetFollower implements BackupFollower {
   #versions: ReadonlyMap<string, number> = new Map();
   /** The last poll of the store that found everything backed up. */
   #unchanged: { readonly at: number; readonly cached: string | undefined } | undefined;
+  /** The versions that the nodes had cached when the registers were last taken. */
+  #cachedWhenTaken: string | undefined;
   #snapshots = 0;
   #failures = 0;
   #savedAt: number | undefined;
@@ -131,10 +133,13 @@ export class SetFollower implements BackupFollower {
     this.#unchanged = undefined;
     const seen = await ignorePortError(() => this.#deps.cluster.registers.versions());
     const isRetained = !this.#mustSave && this.#standsNothingBut(...HARMLESS, ...OF_OTHER_TASKS);
-    if (seen !== undefined && isRetained && sameVersions(seen, this.#versions)) {
+    // If the nodes have moved to another store, their caches change while the configured store does not.
+    const areCachesSame = (cached ?? this.#cachedWhenTaken) === this.#cachedWhenTaken;
+    if (seen !== undefined && isRetained && areCachesSame && sameVersions(seen, this.#versions)) {
       this.#unchanged = { at, cached };
       return;
     }
+    this.#cachedWhenTaken = cached;
     const taken = await this.#orAlarm('metaStoreFailing', () =>
       takeSet(this.#deps.cluster, this.#deps.expected),
     );

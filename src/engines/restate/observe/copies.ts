@@ -38,7 +38,8 @@ import { patchChains } from '../format/encode.ts';
 import { assertTakesChains } from '../registers/extend.ts';
 import { RETRYING } from '../registers/patch.ts';
 import { assertOneRestateCluster } from './identity.ts';
-import { detectStoreKind } from './observe.ts';
+import { detectStoreKind } from './locateStore.ts';
+import { assertOwnStore } from './otherOwner.ts';
 import { findSnapshotDefects } from './partitionSnapshots.ts';
 import { watchReplicas } from './replicaProgress.ts';
 
@@ -50,9 +51,10 @@ const PATIENCE = { forMs: 20_000, everyMs: 500 };
 
 /** Observes which copies the logs and partitions have, and which they should have. Changes nothing. */
 export async function observeCopies(
-  { cluster, name, processControl, clock }: RestateContext,
+  context: RestateContext,
   { isPatient = true } = {},
 ): Promise<CopiesState> {
+  const { cluster, name, processControl, clock } = context;
   const [registers, observed, [replicas, snapshots]] = await Promise.all([
     attempt(() => cluster.registers.readAll()),
     cluster.observe(),
@@ -65,6 +67,7 @@ export async function observeCopies(
   ]);
   assertOneRestateCluster(observed);
   if (isPortError(registers)) throw storeUnavailable(registers.message);
+  assertOwnStore(registers.get(NODES), observed, context);
   const { nodes, chains, table } = decodeSet('store', 'the store', registers).set;
   if (nodes === undefined || chains === undefined || table === undefined)
     throw storeUnavailable('it has no intact chains');
@@ -101,6 +104,7 @@ export async function observeCopies(
  */
 export async function examineCopies(context: RestateContext): Promise<CopiesState> {
   const { cluster, partitionSnapshots: repository } = context;
+  await cluster.locateStore();
   const state = await observeCopies(context);
   const [stalled, trimmed, settings] = await Promise.all([
     findStalled(context, state),

@@ -19,6 +19,7 @@ import { decodeSet } from '../format/decode.ts';
 import { outdatedStore } from '../registers/cached.ts';
 import { assertOneRestateCluster } from './identity.ts';
 import { findResponders } from './observeLogs.ts';
+import { assertOwnStore } from './otherOwner.ts';
 
 export interface EndLogState {
   readonly logId: number;
@@ -35,10 +36,12 @@ export interface EndLogState {
 }
 
 /** Observes the end of one log, using the metadata store and the reachable log-servers. Changes nothing. */
-export async function observeEnd({ cluster, name }: RestateContext, logId: number): Promise<EndLogState> {
-  const observed = await cluster.observe();
+export async function observeEnd(context: RestateContext, logId: number): Promise<EndLogState> {
+  const { cluster, name } = context;
+  const [observed] = await Promise.all([cluster.observe(), cluster.locateStore()]);
   assertOneRestateCluster(observed);
   const store = await readStore(cluster, observed);
+  assertOwnStore(store.registers.get(NODES), observed, context);
   const caches = listAnswered(observed).map(({ address, caches }) => decodeSet('cache', address, caches).set);
   const sets = [decodeSet('store', 'the store', store.registers).set, ...caches];
   const nodes = newestCopy(NODES, sets)?.set.nodes;

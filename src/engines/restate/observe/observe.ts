@@ -17,9 +17,8 @@ import {
   sameAddress,
 } from '../../../core/restate/rebuild/setEvidence.ts';
 import { withholdsPartitions } from '../../../core/restate/sets.ts';
-import { EPOCH_PREFIX, PARTITIONS } from '../../../core/restate/values.ts';
+import { EPOCH_PREFIX, NODES, type NodesConfiguration, PARTITIONS } from '../../../core/restate/values.ts';
 import type { MetaStoreHealth } from '../../../log/metaStore.ts';
-import type { RegisterStore } from '../../../log/registerStore.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
 import type { EtcdRemains } from '../../metastore/restateRemains.ts';
@@ -28,11 +27,14 @@ import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodePartitionTable, decodeSet } from '../format/decode.ts';
 import { type EventSources, listEventSources, mayReceiveEvents, withEvents } from '../format/eventSources.ts';
 import { type Handover, readHandover } from '../format/placeholders.ts';
+import { detectStoreKind } from './locateStore.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
 import { observeEnds } from './observeEnds.ts';
 import { logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
+import { readOtherOwner } from './otherOwner.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
+import { findUnlistedSurvivors } from './unlistedSurvivors.ts';
 
 /** Evidence that the operator supplies, in addition to what the cluster reports. */
 export interface RestateExtra {
@@ -71,6 +73,8 @@ export interface RestateObservation {
     readonly detail?: string;
     /** Present if etcd refused this machine. */
     readonly accessFailure?: AccessFailure;
+    /** Present if another cluster has taken the store. It then counts as lost, and its registers are left out. */
+    readonly other?: { readonly owner: NodesConfiguration; readonly registers: RegisterSet };
     readonly registers: RegisterSet;
     readonly health: MetaStoreHealth;
   };
@@ -93,7 +97,11 @@ export async function observeRestate(
   remains?: EtcdRemains,
 ): Promise<RestateObservation> {
   const { cluster, processControl } = deps;
-  const [nodes, ownStore] = await Promise.all([cluster.observe(), observeStore(cluster, remains)]);
+  const { registers } = cluster;
+  const [nodes, read] = await Promise.all([cluster.observe(), observeStore(cluster, remains)]);
+  const owner = readOtherOwner(read.registers.get(NODES), nodes, deps);
+  const other = owner && { owner, registers: read.registers };
+  const ownStore = other ? { ...read, state: 'lost' as const, registers: new Map(), other } : read;
   const store = remains?.chosen?.contents
     ? { ...ownStore, registers: remains.chosen.contents.registers }
     : ownStore;
@@ -109,7 +117,9 @@ export async function observeRestate(
       ? { markers: [], unreadable: [] }
       : observeMarkers(processControl, extra.dataDirs),
     cluster.signsOfLife(nodes),
+    cluster.locateStore(),
   ]);
+  if (cluster.registers !== registers) return await observeRestate(deps, extra, remains);
   const { locations, controlledBy } = processControl;
   const observed = describeNodes(nodes, locations, markers, extra.stated.nodes);
   const live = [...storesOf(ownStore, remains, nodes), ...cachesOf(nodes, observed)];
@@ -123,6 +133,9 @@ export async function observeRestate(
   const copies = [...backups.found, ...handedOver].map(({ name, set }) => decodeSet('backup', name, set));
   const all = [...live, ...copies];
   const sets = all.map(({ set }) => set);
+  const survivors = await findUnlistedSurvivors(deps, { nodes, sets, fingerprint: identity?.fingerprint });
+  if (survivors.length > 0 && (await cluster.observe(survivors)).length > nodes.length)
+    return await observeRestate(deps, extra, remains);
   const stored = extra.limitsLogletRequests
     ? await observeLogletsRoutinely(cluster, { nodes, sets, inMemory: sequencers ?? [] })
     : await observeLoglets(cluster, logServersIn(nodes), {
@@ -203,10 +216,6 @@ async function observeAnswers(
     return [partitionId, answer] as const;
   });
   return new Map(await Promise.all(asked));
-}
-
-export function detectStoreKind({ description: { kind } }: RegisterStore): StoreKind {
-  return kind === 'etcd' || kind === 'object-store' ? kind : 'builtin';
 }
 
 async function observeStore(
@@ -335,7 +344,7 @@ function cachesOf(nodes: readonly NodeEvidence[], observed: readonly ObservedNod
 
 /** Like `cluster.observe`, but also asks the configured nodes that the cluster does not know. */
 export async function observeAllNodes({ cluster, processControl }: RestateContext): Promise<NodeEvidence[]> {
-  const known = await cluster.observe();
+  const [known] = await Promise.all([cluster.observe(), cluster.locateStore()]);
   const unlisted = processControl.locations.filter(
     (location) => !known.some(({ address }) => sameAddress(address, location.address)),
   );

@@ -14,7 +14,8 @@ import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts'
 import { showsNoNode } from '../nodes/dataLayout.ts';
 import type { BackedUp } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
-import { detectStoreKind, isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
+import { detectStoreKind } from './locateStore.ts';
+import { isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
 import { logletsIn } from './observeLogs.ts';
 
 interface Search extends RestateContext {

@@ -38,7 +38,11 @@ export class NodeRegisters implements RegisterStore {
   protected readonly addresses: () => readonly string[];
 
   /** `addresses` returns the currently known addresses, the configured ones first. */
-  constructor(client: RestateClient, addresses: () => readonly string[], kind: 'restate' | 'object-store') {
+  constructor(
+    client: RestateClient,
+    addresses: () => readonly string[],
+    kind: 'restate' | 'etcd' | 'object-store',
+  ) {
     this.client = client;
     this.addresses = addresses;
     this.description = { kind, endpoints: addresses() };

@@ -20,7 +20,8 @@ import { openRestatePoints } from '../moments/points.ts';
 import { unknownMoment } from '../moments/relativeTime.ts';
 import { showsNoNode } from '../nodes/dataLayout.ts';
 import { cachedNodes } from '../observe/identity.ts';
-import { detectStoreKind, isOfAnother, observeAllNodes } from '../observe/observe.ts';
+import { detectStoreKind } from '../observe/locateStore.ts';
+import { isOfAnother, observeAllNodes } from '../observe/observe.ts';
 import { CLAIMED_BY_ANOTHER, findHalfRestored, readClaim } from './claim.ts';
 
 interface Content extends Pick<Selection, 'source' | 'logs'> {

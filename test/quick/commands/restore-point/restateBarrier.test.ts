@@ -174,6 +174,7 @@ function preparePoint() {
     },
     readTime: async () => Date.now(),
     admins: async () => [{ address: 'http://n1:9070' }],
+    locateStore: async () => ({ is: 'configured' }),
     observe: async () => {
       const nodes = await standingCluster({ held: { 1: [], 2: [], 3: [] }, tail: 1n }).observe();
       const current = await versions();

@@ -1,5 +1,6 @@
 import { test } from 'vitest';
 import { needs } from '../../../support/programs.ts';
+import { MOVED_TO_ETCD } from '../../../support/remedies/restateCasesEtcd.ts';
 import { DAMAGED_METADATA_DATABASE } from '../../../support/remedies/restateCasesMetadata.ts';
 import { LEFT_READ_ONLY, LOST_ZONE } from '../../../support/remedies/restateCasesNodes.ts';
 import { RestateLab } from '../../../support/remedies/restateLab.ts';
@@ -12,4 +13,9 @@ test('the printed restatectl command resumes a log whose log-server was left rea
 
 test.runIf(needs('s3'))('the playbook for a lost zone restores what the archive and the survivor have', () =>
   RestateLab.carryOut(LOST_ZONE),
+);
+
+test.runIf(needs('etcd'))(
+  'the lines after Next: refill the etcd that the nodes use and the configuration lacks',
+  () => RestateLab.carryOut(MOVED_TO_ETCD),
 );

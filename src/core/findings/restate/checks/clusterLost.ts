@@ -15,6 +15,7 @@ const PLAYBOOK = 'restate-all-disks-lost';
  * The findings that still matter once the data is known to be lost. All others advise on logs that are gone.
  */
 const STILL_RELEVANT: ReadonlySet<string> = new Set<FindingCode>([
+  'METASTORE_TAKEN',
   'CREDENTIALS_REFUSED',
   'UNEXPECTED_REPLY',
   'TLS_FAILED',

@@ -5,8 +5,9 @@ import { RESUME_FLAG } from '../../../restate/application/subscriptions.ts';
 import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
 import { findHeldLogs } from '../../../restate/nodes/inspection.ts';
-import type { FoundSet } from '../../../restate/sets.ts';
-import { type ClusterNode, SCHEMA, toServerId } from '../../../restate/values.ts';
+import { lacksMetadataServers, NO_METADATA_SERVERS } from '../../../restate/nodes/unlistedNodes.ts';
+import { type FoundSet, newestCopy } from '../../../restate/sets.ts';
+import { type ClusterNode, NODES, SCHEMA, toServerId } from '../../../restate/values.ts';
 import { inflect, listed, listOf, plural } from '../../../text.ts';
 import { describeNonVoters } from '../../../voters.ts';
 import { type AssessedServer, remembersRegisters } from '../../assessment.ts';
@@ -17,9 +18,20 @@ import { isDown, isStoreCutOffByMove } from './nodes.ts';
 
 const REBUILD = nextCommand('rebuild-metastore');
 
+/** Gives the one reason why the cluster has no usable store. */
+const metaStoreUnusable: Check<RestateState> = (state) => {
+  const { metaStore, taken, evidence } = state;
+  if (metaStore.health !== 'lost' || isStoreHidden(state)) return [];
+  if (taken !== undefined) return { code: 'METASTORE_TAKEN', message: taken };
+  // The playbooks for a lost built-in store would wait for a node that cannot provide one.
+  const nodes = newestCopy(NODES, evidence.sets)?.set.nodes;
+  if (metaStore.kind === 'restate' && lacksMetadataServers(evidence.observed, nodes))
+    return { code: 'CONFIG_OUTDATED', severity: 'critical', message: NO_METADATA_SERVERS };
+  return [metaStoreLost(state), metaStoreUnreachable(state)].flat();
+};
+
 const metaStoreLost: Check<RestateState> = (state) => {
   const { metaStore, logServers } = state;
-  if (metaStore.health !== 'lost' || isStoreHidden(state)) return [];
   const remembering = logServers.filter(remembersRegisters);
   if (isStoreCutOffByMove(state))
     return {
@@ -105,7 +117,7 @@ function hasForeignHold(sets: readonly FoundSet[]): boolean {
 
 const metaStoreUnreachable: Check<RestateState> = (state) => {
   const { metaStore, standbyConfig } = state;
-  if (metaStore.health !== 'lost' || isStoreHidden(state) || !isStoreSilent(state)) return [];
+  if (!isStoreSilent(state)) return [];
   if (metaStore.kind === 'object-store' && state.logServers.some((server) => server.state !== 'unreachable'))
     return {
       code: 'METASTORE_UNREACHABLE',
@@ -124,13 +136,15 @@ const metaStoreUnreachable: Check<RestateState> = (state) => {
       // A standby sees whether the archive still grows, and knows of an unfinished promotion.
       next: standbyConfig ? nextCommand('assess', '--config', standbyConfig) : nextCommand('doctor'),
     };
-  const silent = metaStore.members.filter((member) => member.state !== 'ok').map(({ id }) => id);
+  const down = metaStore.members.filter((member) => member.state !== 'ok').map(({ id }) => id);
   return {
     code: 'METASTORE_UNREACHABLE',
     playbook: 'restate-etcd-lost',
     message:
-      `etcd ${inflect(silent.length, 'member')} ${listed(silent)} ` +
-      `${inflect(silent.length, 'does', 'do')} not answer. ` +
+      (down.length === 0
+        ? `The nodes cannot read their etcd (${metaStore.problem}). `
+        : `etcd ${inflect(down.length, 'member')} ${listed(down)} ` +
+          `${inflect(down.length, 'does', 'do')} not answer. `) +
       'Nothing can be written to etcd, and a node that is restarted now will crash. ' +
       'If etcd is permanently lost, the command rebuilds the metadata.',
     next: REBUILD,
@@ -267,9 +281,10 @@ export function isStoreHidden({
 
 /** Whether the store could not be read because its servers do not answer. It may then be intact. */
 function isStoreSilent({ logServers, metaStore }: RestateState): boolean {
-  if (metaStore.kind === 'etcd') return metaStore.members.some(({ state }) => state !== 'ok');
-  if (metaStore.kind === 'object-store') return metaStore.problem !== null;
-  return logServers.every(({ state }) => state === 'unreachable');
+  if (metaStore.kind === 'restate') return logServers.every(({ state }) => state === 'unreachable');
+  // An external store that is read through the nodes shows no members.
+  if (metaStore.members.length === 0) return metaStore.problem !== null;
+  return metaStore.members.some(({ state }) => state !== 'ok');
 }
 
 function serves({ state, isServing, isVoter }: RestateState['metaStore']['members'][number]): boolean {
@@ -288,9 +303,8 @@ function playbookFor(kind: string, isRemembered: boolean): { readonly playbook?:
 }
 
 export const metaStoreChecks: readonly Check<RestateState>[] = [
-  metaStoreLost,
+  metaStoreUnusable,
   metaStoreStale,
-  metaStoreUnreachable,
   metaStoreDegraded,
   metaStoreTooSmall,
   serverWaiting,

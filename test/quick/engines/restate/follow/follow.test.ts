@@ -25,6 +25,7 @@ async function followed(...rounds: readonly ('serves' | 'lost')[]) {
   const now = (): RestateCluster => standingCluster({ ...standing, store: rounds[round] ?? 'serves' });
   const cluster = {
     observe: () => now().observe(),
+    locateStore: () => now().locateStore(),
     applicationSettings: async () => [{ nodeId: 1, values: { 'default-journal-retention': '1d' } }],
     registers: { readAll: () => now().registers.readAll(), versions: () => now().registers.versions() },
   } as unknown as RestateCluster;
@@ -106,7 +107,7 @@ test('polls the metadata store at once when the nodes report other versions, and
       if (now === 10_000) stop.abort();
     },
   );
-  expect(polledAt).toEqual([0, 1, 5, 7, 9, 10]);
+  expect(polledAt).toEqual([0, 1, 5, 7, 8, 9, 10]);
 });
 
 test('the rounds of the archive become more frequent while they are slow', () => {

@@ -81,7 +81,7 @@ describe.each<[string, RegisterSet, string]>([
 
   test('is not used as the source of a backup, and fails `doctor`', async () => {
     const { cluster } = clusterOn(store);
-    const { set, source } = await readRegisters(cluster);
+    const { set, source } = await readRegisters(cluster, { name: 'lab' });
     expect([source, set.get(CHAINS)?.version]).toEqual(['caches', 7]);
     const checks = await examineRestate({ cluster, processControl, name: 'lab', clock: realClock });
     expect(checks).toContainEqual(

@@ -223,6 +223,7 @@ function createApp(site: Site, process: SimProcess | undefined) {
       hasRepository: true,
       runs: { open: openRun },
       nameMetaStore: () => '/metastore',
+      locateMetaStore: async () => {},
       assertOwns: () => {},
       assertChangeable: async () => {},
       compareConfig: async () => ({ warnings: [], tasks: [] }),
