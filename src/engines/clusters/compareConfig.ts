@@ -66,9 +66,9 @@ async function compareStore(
   { patienceMs = Infinity, record: known }: CompareOptions,
 ): Promise<Comparison> {
   const { metaStore, timeouts } = connection.config;
-  const config = { metaStore, timeouts: { requestMs: Math.min(patienceMs, timeouts.requestMs) } };
   const configured = describeConfiguredStore(metaStore);
   if (configured === undefined) return NO_DIFFERENCES;
+  const config = { metaStore, timeouts: { requestMs: Math.min(patienceMs, timeouts.requestMs) } };
   const [reply, record] = await Promise.all([
     readMemberList(config).catch(asFailure),
     known ?? readStoreRecord(connection),

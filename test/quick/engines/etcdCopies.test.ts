@@ -27,7 +27,7 @@ function adminOf(openFile: (place: string) => Promise<Closable & { readonly plac
     members: [],
     credentials: {},
     workDir: join(dir, 'work'),
-    clock: { sleep: async () => {} },
+    clock: { now: Date.now, sleep: async () => {} },
   };
   return new EtcdAdmin(options as never, engine as never, 'file');
 }

@@ -10,6 +10,7 @@ import { checkZooKeeper } from '../../../src/engines/metastore/zookeeper/server.
 import { RecordArchive } from '../../../src/repository/restate/records/recordArchive.ts';
 import { directoryForTest } from '../../support/loopback.ts';
 import { MemoryRepository } from '../../support/memory/repository.ts';
+import { standingCluster } from '../../support/restate/standingCluster.ts';
 
 const LOADER = "libm.so.6: version 'GLIBC_2.99' not found";
 const REFUSED = `#!/bin/sh\necho "${LOADER}" >&2; exit 1`;
@@ -37,8 +38,9 @@ test.each([
   vi.spyOn(RecordArchive.prototype, 'isEmpty').mockResolvedValue(false);
   const connection = {
     engine: 'restate',
-    config: { metaStore: { kind: 'file' } },
-    backups: { repository: new MemoryRepository() },
+    config: { metaStore: { kind: 'builtin' }, nodes: [] },
+    cluster: standingCluster({ held: {}, tail: 1n }),
+    backups: { repository: new MemoryRepository(), list: async () => [] },
     fingerprint: 1n,
   };
   expect(await checkRecoveries({} as never, connection as never)).toMatchObject([

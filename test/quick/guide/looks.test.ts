@@ -18,7 +18,7 @@ test('the guide reuses an observation until the cluster may have been changed or
     defer: () => {},
     connectAny: async () => {
       looks += 1;
-      return { engine: 'native', cluster: operationsOn(cluster) };
+      return { engine: 'native', cluster: operationsOn(cluster), config: { metaStore: { kind: 'file' } } };
     },
     within: async () => ({ app, cleanUp: async () => {} }),
   } as unknown as App;
