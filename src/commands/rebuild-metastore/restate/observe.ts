@@ -1,3 +1,4 @@
+import { omitUndefined } from '../../../core/compare.ts';
 import { refusal } from '../../../core/errors.ts';
 import { findSplitStore } from '../../../core/findings/restate/checks/metaStore.ts';
 import type {
@@ -56,8 +57,8 @@ export async function observeForRebuild(
   const observation = {
     ...observed,
     ignoredRegisters: ignoredRegisters.map((one) => {
-      const { onlyInBackup } = onlyCopies.find(({ key }) => key === one.key) ?? {};
-      return { ...one, ...(onlyInBackup && { onlyInBackup }) };
+      const { onlyInBackup, unrelated } = onlyCopies.find(({ key }) => key === one.key) ?? {};
+      return { ...one, ...omitUndefined({ onlyInBackup, unrelated }) };
     }),
     onlyCopies,
     lostMajority: extra.stated.lost && (await observeLostMajority(deps, observed.evidence)),

@@ -6,6 +6,7 @@ import {
   SERVICE_NOUNS,
   type ServiceKey,
 } from '../../../core/restate/application/recoveredServices.ts';
+import { describeUnrelated } from '../../../core/restate/rebuild/foreignCaches.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { adviceText, listed, listOf } from '../../../core/text.ts';
 
@@ -26,7 +27,12 @@ export function nameRegisters(keys: readonly ServiceKey[]): string {
   return listed(keys.map((key) => `the ${SERVICE_NOUNS[key]}`));
 }
 
-export function describeOnlyCopy({ key, detail, onlyInBackup }: RecoveredRegister): string {
+export function describeOnlyCopy({ key, detail, onlyInBackup, unrelated }: RecoveredRegister): string {
+  if (unrelated !== undefined)
+    return (
+      `${describeUnrelated(unrelated)} With \`--accept-loss ${SERVICE_NOUNS[key]}\`, ` +
+      'they come into force, and those of the backup are given up.'
+    );
   if (onlyInBackup !== undefined)
     return (
       'Later registrations have replaced the partitions’ copy of the deployments, so anything that was registered ' +
@@ -46,12 +52,13 @@ export function describeOnlyCopy({ key, detail, onlyInBackup }: RecoveredRegiste
 /** Says how to avoid the consent for these registers. The sentence begins in lower case. */
 export function adviseSaving(
   keys: readonly ServiceKey[],
-  found: readonly Pick<RecoveredRegister, 'key' | 'onlyInBackup'>[],
+  found: readonly Pick<RecoveredRegister, 'key' | 'onlyInBackup' | 'unrelated'>[],
 ): string {
-  const { onlyInBackup } = found.find(({ key }) => key === SCHEMA && keys.includes(key)) ?? {};
-  if (onlyInBackup !== undefined)
+  const { onlyInBackup, unrelated } = found.find(({ key }) => key === SCHEMA && keys.includes(key)) ?? {};
+  const services = unrelated ? ['each service'] : onlyInBackup;
+  if (services !== undefined)
     return (
-      `register the current release of ${listed(onlyInBackup)} with \`restate deployments register URL\`, ` +
+      `register the current release of ${listed(services)} with \`restate deployments register URL\`, ` +
       `and run ${adviceText(nextCommand('rebuild-metastore', '--apply'))}`
     );
   const command = nextCommand('rebuild-metastore', '--from-data-dir', COPY, '--apply');

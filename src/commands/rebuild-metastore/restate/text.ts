@@ -263,10 +263,11 @@ function describeServicesAfter(
     ...services.flatMap(describeRecovered),
     ...unknowns
       .filter(({ mayBeMissing }) => mayBeMissing && outcome !== 'recovered')
-      .map(({ what }) =>
-        isConfirmed
+      .map(({ code, what, consequence }) => {
+        if (code === 'SERVICES_OWNER') return `ATTENTION: ${consequence}`;
+        return isConfirmed
           ? 'No partition uses later deployments than those that were written.'
-          : `MAY BE MISSING: ${what}. ${HOW_TO_SEE_SERVICES}`,
-      ),
+          : `MAY BE MISSING: ${what}. ${HOW_TO_SEE_SERVICES}`;
+      }),
   ];
 }

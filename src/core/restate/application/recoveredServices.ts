@@ -2,6 +2,7 @@ import { z } from 'zod';
 import type { Frozen } from '../../codec/common.ts';
 import { listed, listOf, names } from '../../text.ts';
 import type { ReplicaStatus } from '../evidence.ts';
+import { describeUnrelated } from '../rebuild/foreignCaches.ts';
 import { RULES, SCHEMA } from '../values.ts';
 import { describeMissingJsonSchemas } from './services.ts';
 
@@ -19,6 +20,9 @@ export function findAppliedVersion(replicas: readonly ReplicaStatus[], key: Serv
 /** The services that only the deployments of a backup have, if nothing can show whether those are current. */
 const onlyInBackup = z.array(z.string()).min(1).exactOptional();
 
+/** The addresses of the partitions' deployments, if they may be those of another cluster. */
+const unrelated = z.array(z.string()).min(1).exactOptional();
+
 /** A register that the partitions ignore. `stored` is 0 if the metadata store lacks it. */
 export const ignoredRegisterSchema = z.strictObject({
   key: z.enum(SERVICE_KEYS),
@@ -28,6 +32,7 @@ export const ignoredRegisterSchema = z.strictObject({
   isWithheld: z.literal(true).exactOptional(),
   /** Present in a plan that has found the partitions' copy replaced. */
   onlyInBackup,
+  unrelated,
 });
 export type IgnoredRegister = Frozen<z.infer<typeof ignoredRegisterSchema>>;
 
@@ -75,6 +80,7 @@ export const recoveredRegisterSchema = z.object({
   /** Present if the deployments of a backup still receive no calls. */
   isWithheld: z.literal(true).exactOptional(),
   onlyInBackup,
+  unrelated,
   /** The deployments, subscriptions and Kafka clusters of the partitions' version that a merge left out. */
   leftOut: z.array(z.string()).exactOptional(),
   withoutJsonSchemas: z.array(z.string()).exactOptional(),
@@ -88,8 +94,8 @@ export function isIncomplete({ outcome }: RecoveredRegister): boolean {
 }
 
 /** Whether the register was left unchanged because the operator has not accepted its loss. */
-export function needsConsent({ outcome, isOnlyCopy, onlyInBackup }: RecoveredRegister): boolean {
-  return outcome === 'unchecked' && (isOnlyCopy === true || onlyInBackup !== undefined);
+export function needsConsent({ outcome, isOnlyCopy, onlyInBackup, unrelated }: RecoveredRegister): boolean {
+  return outcome === 'unchecked' && (isOnlyCopy ?? onlyInBackup ?? unrelated) !== undefined;
 }
 
 const MERGED = {
@@ -117,6 +123,8 @@ export function describeRecovered(register: RecoveredRegister): string[] {
       (outcome === 'lost'
         ? `New calls to ${listed(onlyInBackup)} go to the deployments of the backup, which may be outdated.`
         : `NOT RECOVERED: the ${noun} that the partitions used, because ${detail}.`),
+    register.unrelated &&
+      `NOT RECOVERED YET: the ${noun} that the partitions use. ${describeUnrelated(register.unrelated)}`,
     isOnlyCopy &&
       `NOT RECOVERED YET: the ${noun} that the partitions use, because ${detail}. ` +
         `Do not change the ${noun} until they are recovered, because changes can overwrite the partitions’ copy.`,

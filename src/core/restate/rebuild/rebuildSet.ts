@@ -13,6 +13,7 @@ import {
   RULES,
   SCHEMA,
 } from '../values.ts';
+import { describeUnrelated, findForeignLogs } from './foreignCaches.ts';
 import { chooseFeatures, findContradictedFlags, formatFeatures } from './provisioning.ts';
 import { rebuildChains } from './rebuildChains.ts';
 import { type RebuiltEpoch, rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';
@@ -77,6 +78,7 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
       ...chains.problems,
       ...findContradictedFlags(evidence, chains.logs),
       ...olderThanLive(evidence, registers),
+      ...findForeignLogs(evidence.sets),
     ],
   };
 }
@@ -132,6 +134,7 @@ export const UNKNOWN_CODES = [
   'PARTITION_TABLE',
   'SERVICES',
   'SERVICES_SINCE_BACKUP',
+  'SERVICES_OWNER',
   'RULES',
   'PARTITION_HOLDERS',
   'RECORD_FORMAT',
@@ -165,7 +168,7 @@ const PARTITION_FILES =
   '`partitionSnapshots` in the configuration, or `--from-data-dir` with a copy of a node';
 
 function listUnknowns(
-  { sets, stated }: SetEvidence,
+  { sets, stated, unrelatedDeployments }: SetEvidence,
   registers: readonly RebuiltRegister[],
   epochs: readonly RebuiltEpoch[],
 ): Unknown[] {
@@ -222,6 +225,17 @@ function listUnknowns(
         'Until then, the deployments of the backup receive no calls.',
       supply: `a newer backup, ${PARTITION_FILES}`,
       guessed: false,
+      mayBeMissing: true,
+    });
+  if (unrelatedDeployments !== undefined)
+    unknowns.push({
+      code: 'SERVICES_OWNER',
+      what: 'whether the deployments that the nodes use are this cluster’s',
+      consequence:
+        `${describeUnrelated(unrelatedDeployments)} ` +
+        'In that case, register those of this cluster with `--force` after the rebuild, and remove the others.',
+      supply: 'a backup that was taken after they were registered',
+      guessed: true,
       mayBeMissing: true,
     });
   // Only the store itself can show that there are no rules.

@@ -42,6 +42,8 @@ export interface SetEvidence extends IdentityEvidence {
   readonly records?: ReadonlyMap<bigint, readonly RecordEvidence[]>;
   /** The logs whose records contradict the chain in a register. Absent if they were not compared. */
   readonly shiftedLogs?: readonly ShiftedLog[];
+  /** The addresses of the cached deployments, if `listUnrelated` doubts that they are this cluster's. */
+  readonly unrelatedDeployments?: readonly string[];
   /** The tails that an unfinished rebuild has seen on too few nodes. */
   readonly seenTails?: readonly { readonly logletId: string; readonly tail: bigint }[];
   readonly backedUpEnds?: readonly BackedUpEnd[];

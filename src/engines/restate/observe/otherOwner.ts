@@ -7,9 +7,12 @@ import {
   findOtherOwner,
   listMixedUp,
 } from '../../../core/restate/nodes/storeInUse.ts';
-import type { NodesConfiguration } from '../../../core/restate/values.ts';
+import { findCachedAfterBackup, listUnrelated } from '../../../core/restate/rebuild/foreignCaches.ts';
+import type { FoundSet } from '../../../core/restate/sets.ts';
+import { type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import type { ExpectedOwner, RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { listDeployments } from '../format/services.ts';
 import { mergeNewest } from '../registers/cached.ts';
 import { orUnreadable, readNewestRegisters } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
@@ -45,4 +48,11 @@ export async function describeTakenStore(
   const cached = mergeNewest(listAnswered(observed).map(({ caches }) => caches));
   const mixedUp = listMixedUp(registers, { cached, backedUp: backup?.registers });
   return `${describeOtherOwner(owner, name)} ${adviseOnMixedUp(mixedUp)}`;
+}
+
+/** Applies `listUnrelated` to the deployments that the nodes have cached. */
+export function readUnrelatedDeployments(sets: readonly FoundSet[]): string[] | undefined {
+  const pair = findCachedAfterBackup(SCHEMA, sets);
+  const [backedUp, cached] = [pair?.backedUp, pair?.cached].map((set) => set?.registers.get(SCHEMA));
+  return backedUp && cached && listUnrelated(listDeployments(backedUp), listDeployments(cached));
 }

@@ -10,6 +10,7 @@ import {
   type ServiceKey,
 } from '../../../core/restate/application/recoveredServices.ts';
 import { listAnswered, type ReplicaStatus } from '../../../core/restate/evidence.ts';
+import { listUnrelated } from '../../../core/restate/rebuild/foreignCaches.ts';
 import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { findWithheld } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { FIRST_GUESS, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
@@ -28,6 +29,7 @@ import {
   mergeSchemas,
 } from '../format/mergeServices.ts';
 import { decodeSchema, emptySchema, SERVICE_CODECS } from '../format/schemaRegister.ts';
+import { listDeployments } from '../format/services.ts';
 import { withPaused } from '../format/subscriptions.ts';
 import { RETRYING } from '../registers/patch.ts';
 import { type AppliedCopy, AppliedSearch, type SearchScope } from './appliedServices.ts';
@@ -179,6 +181,10 @@ async function planRegister(
       return { before, result: { key, outcome: 'unchecked', detail, isOnlyCopy: true } };
     return change(key === RULES ? mergeRuleBooks(stored, {}, version) : stored, { outcome: 'lost', detail });
   }
+  const unrelated =
+    withheld && !rival && listUnrelated(listDeployments(withheld), listDeployments(copy.value));
+  if (unrelated && !input.mayDiscard.includes(key))
+    return { before, result: { key, outcome: 'unchecked', unrelated } };
   const owner = { backups, fingerprint: input.set.nodes?.fingerprint ?? 0n };
   const found = decode(
     (key === SCHEMA ? await completeJsonSchemas(owner, copy.value, withheld ?? register) : copy.value).bytes,

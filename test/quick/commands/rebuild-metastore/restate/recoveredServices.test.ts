@@ -204,6 +204,15 @@ describe('the withheld deployments of a backup', () => {
     return world;
   }
 
+  test('stay withheld if the partitions have none of them, because those may be another cluster’s', async () => {
+    const { recover, store } = withhold(schema(2, { own: 5 }));
+    const result = await recover();
+    expect(result).toMatchObject({ outcome: 'unchecked', isWithheld: true, unrelated: [''] });
+    expect(store.has(SCHEMA)).toBe(false);
+    expect(describeOnlyCopy(result)).toContain('--accept-loss deployments');
+    expect(await recover(undefined, DISCARD)).toMatchObject({ outcome: 'recovered', revisions: 'a1 b2' });
+  });
+
   test.each([
     ['are current, and the logs were trimmed', CURRENT, undefined, [], 'current', 'a1 b2'],
     ['are current, and the store has earlier ones', CURRENT, OLD, [], 'current', 'a1 b2'],
