@@ -1,5 +1,5 @@
 import { toArguments } from '../core/consent.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, refusal } from '../core/errors.ts';
 import { hasWork } from '../plans/plan.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
@@ -57,7 +57,8 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
     const { consents, inputs } = interview.listOpen(made.requirements);
     const missing = [...inputs.map(({ flag }) => flag), ...consents];
     if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made)));
-    if (missing.length > 0) runner.say(made.text);
+    if (missing.length > 0 || made.refusal) runner.say(made.text);
+    if (made.refusal) throw refusal(made.refusal.code, made.refusal);
     // An input changes the plan, and with it the risks that the operator is asked to accept.
     if (await interview.askInputs(inputs)) continue;
     // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
@@ -135,8 +136,8 @@ export function assertSucceeded(step: RunStep, { exit, text }: Outcome): void {
 }
 
 /** Whether the plan can be applied as it is, and there is something in it to apply. */
-function isApplicable({ plan, requirements }: Planned): boolean {
-  return !requirements.isRefused && hasWork(plan);
+function isApplicable({ plan, requirements, refusal }: Planned): boolean {
+  return refusal === undefined && !requirements.isRefused && hasWork(plan);
 }
 
 /** The usual confirmation prompt, together with the playbook's explanation of the step. */

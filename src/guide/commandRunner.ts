@@ -82,7 +82,11 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
   const isRead = screen !== undefined && !options.forCommand('playbook run').has('answers');
   const pages = new Pages(app.reporter, isRead ? app.prompter : prompter);
   app.defer(async () => pages.showRest());
-  const runCommand = async (command: readonly string[], difference: Partial<App> = {}): Promise<Outcome> => {
+  const runCommand = async (
+    command: readonly string[],
+    difference: Partial<App> = {},
+    onDocument?: (document: object) => void,
+  ): Promise<Outcome> => {
     const invocation = invocationOf(command);
     let ran: Omit<Outcome, 'exit'> = { text: '' };
     const out: App['out'] = {
@@ -90,6 +94,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       // The command's own advice is dropped, because the playbook says what comes next.
       result: (document, text) => {
         onResult?.(document);
+        onDocument?.(document);
         // The pager shows long output a page at a time, so use the full text.
         const [all = ''] = [text()].flat();
         const { runId } = document as { readonly runId?: unknown };
@@ -150,8 +155,12 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       const { stateDir } = await app.anyConfig();
       await app.proveWritable(`${stateDir}/plans`);
       const file = `${stateDir}/plans/${app.random.ulid()}.json`;
-      const { text } = await runCommand([...command, '--plan-out', file]);
-      return await toPlanned(decodePlanFile(file, await app.readJsonText(file)).plan, file, text);
+      let shown: Pick<Planned, 'refusal'> = {};
+      const { text } = await runCommand([...command, '--plan-out', file], {}, (document) => {
+        shown = document;
+      });
+      const { plan } = decodePlanFile(file, await app.readJsonText(file));
+      return { ...(await toPlanned(plan, file, text)), refusal: shown.refusal };
     },
     savedPlan: (file) =>
       ignoreDrError(async () => {

@@ -1,3 +1,4 @@
+import type { ErrorCode } from '../core/errorCatalogue.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { Plan } from '../plans/plan.ts';
@@ -83,6 +84,10 @@ export interface Planned {
   /** The file that holds the plan, for `vlog-dr apply FILE`. */
   readonly file: string;
   readonly text: string;
+  /** Present if an apply would be refused, even with every consent. */
+  readonly refusal?:
+    | { readonly code: ErrorCode; readonly message: string; readonly hint: string }
+    | undefined;
 }
 
 /** Asks for confirmation before a plan is applied, and returns whether it was given. */

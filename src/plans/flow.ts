@@ -5,7 +5,7 @@ import { pasteable, sameCommand } from '../cli/typed.ts';
 import { consentArgs, consentFlags, flagsText, nextCommand, shellText } from '../core/commandLine.ts';
 import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
-import { refusal } from '../core/errors.ts';
+import { DrError, ignorePortError, refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
 import { type Advice, adviceText, inflect, listOf } from '../core/text.ts';
 import type { RunHead, RunOutcome, StepReport } from '../runs/journal.ts';
@@ -35,8 +35,11 @@ export interface PlanTarget {
   compareConfig(
     plan: Plan,
   ): Promise<{ readonly warnings: readonly string[]; readonly tasks: readonly string[] }>;
-  /** Throws if the running cluster is in a state in which a plan of this kind must not change it. */
-  assertChangeable(saved: SavedPlan): Promise<void>;
+  /**
+   * Throws if the running cluster is in a state in which a plan of this kind must not change it. For a plan that is
+   * only shown, it does not wait for servers that are down.
+   */
+  assertChangeable(saved: SavedPlan, options?: { readonly isOnlyShown: boolean }): Promise<void>;
   /** Opens the context of `PlanKind.apply`. After `assertOwns`, it is the context that the kind expects. */
   openContext(evidence: EvidenceOptions, run: OpenRun): Promise<unknown>;
 }
@@ -52,6 +55,8 @@ export interface ApplyResult {
   readonly text: string;
   /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
+  /** What the operator must still change, as full sentences. */
+  readonly tasks?: readonly string[];
   readonly exit: ExitCode;
 }
 
@@ -114,6 +119,25 @@ interface PlanningResult<P extends Plan> {
   readonly plan: P;
   readonly kind: PlanKind<P, never>;
   readonly evidence?: EvidenceOptions;
+  /**
+   * Throws the refusal that the plan's steps would raise in the cluster as it is, even with every consent. It calls
+   * the same checks as those steps, and changes nothing.
+   */
+  readonly assertFeasible?: () => Promise<unknown>;
+}
+
+/** Whether the plan has work, and lacks at most some consents. */
+function mayBeApplied<P extends Plan>(kind: Requiring<P>, plan: P): boolean {
+  const { isRefused, consents } = findRequirements(kind, plan);
+  return isRefused ? consents.length > 0 : hasWork(plan);
+}
+
+/** Returns the refusal of the first check that has one. A check whose requests fail proves nothing. */
+async function findRefusal(checks: readonly (() => Promise<unknown>)[]): Promise<DrError | undefined> {
+  const outcomes = await Promise.allSettled(checks.map((check) => ignorePortError(check)));
+  const failed = outcomes.find((outcome) => outcome.status === 'rejected');
+  if (failed === undefined || failed.reason instanceof DrError) return failed?.reason;
+  throw failed.reason;
 }
 
 /**
@@ -123,33 +147,57 @@ interface PlanningResult<P extends Plan> {
 export async function finishPlan<P extends Plan, Connection>(
   app: PlanApp<Connection>,
   connection: NoInfer<Connection>,
-  { plan, kind, evidence = NO_EVIDENCE }: PlanningResult<P>,
+  { plan, kind, evidence = NO_EVIDENCE, assertFeasible }: PlanningResult<P>,
   options: Options<Declaring<'planOut'>>,
 ): Promise<ExitCode> {
   const target = app.planTarget(connection);
   const targetMetaStore = target.nameMetaStore(evidence);
   const saved = { plan, evidence, targetMetaStore };
   const file = options.text('planOut');
-  if (file !== undefined) {
-    await app.writeNewText(file, planFileText(saved));
-    if (app.isLed !== true)
-      app.reporter.note(
-        `The plan was saved to ${file}. Apply it with \`vlog-dr apply ${shellText([file.replace(/^-/, './-')])}\`.`,
-      );
+  if (file !== undefined) await app.writeNewText(file, planFileText(saved));
+  const isApplied = options.flag('apply');
+  const checks = listOf(
+    !isApplied && (() => target.assertChangeable(saved, { isOnlyShown: true })),
+    assertFeasible,
+  );
+  const [refused, comparison] = await Promise.all([
+    mayBeApplied(kind, plan) ? findRefusal(checks) : undefined,
+    isApplied ? undefined : target.compareConfig(plan),
+  ]);
+  if (file !== undefined && app.isLed !== true) {
+    const command = shellText(['vlog-dr', 'apply', file.replace(/^-/, './-')]);
+    app.reporter.note(`The plan was saved to ${file}.${refused ? '' : ` Apply it with \`${command}\`.`}`);
   }
-  if (options.flag('apply')) return applyPlan(app, connection, saved, kind);
-  for (const warning of (await target.compareConfig(plan)).warnings) app.reporter.warn(warning);
+  if (isApplied && refused === undefined) return applyPlan(app, connection, saved, kind);
+  if (isApplied) {
+    showPlan(app, target, saved, kind);
+    throw refused;
+  }
+  for (const warning of comparison?.warnings ?? []) app.reporter.warn(warning);
+  const review = () => reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out);
+  const document = { ...plan, evidence, targetMetaStore, applied: false };
+  if (refused !== undefined) return printRefused(app, document, review, refused);
   const usual = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
   const safer = app.typed && kind.wayWithoutLoss?.(plan, app.typed);
   const next = safer ?? usual;
   const lastResort =
     safer && usual ? `\nLast resort, if the next step is impossible: ${adviceText(usual)}` : '';
-  const text = () =>
-    `${reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out)}\n${lastResort}`;
+  const text = () => `${review()}\n${lastResort}`;
   const { consents, inputs } = findRequirements(kind, plan);
   const lacking = consents.length + inputs.length > 0 && { requires: { consents, inputs } };
-  app.out.result({ ...plan, evidence, targetMetaStore, ...lacking, applied: false }, text, next);
+  app.out.result({ ...document, ...lacking }, text, next);
   return (kind.exitCode ?? exitByDecision)(plan);
+}
+
+/** Shows a plan for its evidence. It asks for no consent, because none would let it be applied. */
+function printRefused(app: Cli, document: Plan, review: () => string, error: DrError): ExitCode {
+  const { code, problem: message, hint } = error;
+  app.out.result(
+    { ...document, ...(document.decision && { decision: 'refuse' }), refusal: { code, message, hint } },
+    () => `${review()}\n\nThis plan cannot be applied (${code}). ${message}`,
+    hint,
+  );
+  return EXIT.attention;
 }
 
 /**
@@ -199,12 +247,14 @@ export async function resumeRun<P extends Plan, Connection>(
 }
 
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
-interface PlanOutcome extends Pick<ApplyResult, 'text' | 'exit'> {
+interface PlanOutcome extends Pick<ApplyResult, 'text' | 'tasks' | 'exit'> {
   readonly document: object;
   readonly next: Advice;
 }
 
-function print(app: Cli, { document, text, next, exit }: PlanOutcome, tasks: readonly string[]): ExitCode {
+function print(app: Cli, outcome: PlanOutcome, forConfig: readonly string[]): ExitCode {
+  const { document, text, next, exit } = outcome;
+  const tasks = [...(outcome.tasks ?? []), ...forConfig];
   const lines = [text, ...tasks.map((task) => `Still to do: ${task}`)];
   app.out.result({ ...document, ...(tasks.length > 0 && { tasks }) }, () => lines.join('\n'), next);
   return exit;
@@ -261,7 +311,7 @@ export async function runPlan<P extends Plan, Connection>(
   const { runId } = run;
   const steps = run.journal.report();
   const document = { ...saved.plan, targetMetaStore, applied: true, runId, steps, ...applied.results };
-  return { document, ...textAfter(applied, saved.evidence), exit: applied.exit };
+  return { document, ...textAfter(applied, saved.evidence), tasks: applied.tasks ?? [], exit: applied.exit };
 }
 
 /**

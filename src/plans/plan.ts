@@ -41,6 +41,8 @@ export function withPlanId<T extends object>(body: T): T & { readonly planId: st
   return { ...body, planId: digestOf(body) };
 }
 
+const plannedRefusalSchema = z.object({ code: z.string(), message: z.string(), hint: z.string() });
+
 /** The output schema of every planning command: the plan, whether it was applied, and if so the results. */
 export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape, results: Results) {
   return z.object({
@@ -53,6 +55,10 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
     requires: z
       .object({ consents: z.array(consentFlagSchema), inputs: z.array(missingInputSchema) })
       .optional(),
+    /** For a plan that was not applied, the error with which an apply would be refused, even with every consent. */
+    refusal: plannedRefusalSchema.optional(),
+    /** For a plan that was applied, what the operator must still change. Absent if there is nothing. */
+    tasks: z.array(z.string()).optional(),
     applied: z.boolean(),
     runId: z.string().optional(),
     steps: z.array(stepReportSchema).optional(),

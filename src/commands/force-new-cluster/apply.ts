@@ -40,7 +40,16 @@ export function forceNewClusterSteps(
       if (!hasRebuild) return [];
       await proveRegisters(plan.rebuild, into);
       const caches = [...(extra.caches ?? []), ...(chains.optional ?? [])];
-      return await applyRebuild({ cluster, into, plan: plan.rebuild, extra: { ...extra, caches }, journal });
+      // The members that are kept answer at configured addresses, but are not an old MetaStore.
+      const replaced = plan.start === 'running' ? into : cluster.metaStore;
+      return await applyRebuild({
+        cluster,
+        into,
+        replaced,
+        plan: plan.rebuild,
+        extra: { ...extra, caches },
+        journal,
+      });
     },
   };
   const copy = copyStep(plan, copySurvivors);

@@ -16,13 +16,23 @@ import { listMembership } from '../../engines/metastore/newCluster/clusters.ts';
 import type { MembersRequest } from '../../engines/metastore/newCluster/plan.ts';
 import { type EtcdRemains, observeEtcd } from '../../engines/metastore/restateRemains.ts';
 import { assertNoneServes } from '../../engines/metastore/stillRunning.ts';
+import type { Connection } from '../../engines/native/connection.ts';
+import { PLAN_PATIENCE_MS } from '../../engines/native/observe/liveness.ts';
+import { assertNotServing } from '../../engines/native/observe/usableMetaStore.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { finishPlan } from '../../plans/flow.ts';
-import { consentFrom, planNewEtcd, rebuildRegisters } from '../rebuild-metastore/index.ts';
+import { waitAtMost } from '../../system/hedge.ts';
+import {
+  assertServersLostPromptly,
+  consentFrom,
+  planNewEtcd,
+  rebuildRegisters,
+} from '../rebuild-metastore/index.ts';
 import type { App } from '../shared/app.ts';
 import { openEvidence } from '../shared/openEvidence.ts';
 import { observeRemains, type Remains } from './observe.ts';
 import { forceNewClusterKind, planForceNewCluster } from './plan.ts';
+import type { ForceNewClusterPlan } from './schema.ts';
 
 /** `force-new-cluster`: replaces a MetaStore that has lost its majority, using a survivor and the loglets. */
 export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (app, _, options) => {
@@ -61,9 +71,28 @@ export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (
     recoveryId: recoveryId(app.random.ulid()),
     consent: consentFrom(rebuild, logsIn(remains.observation)),
   });
-  if (hasConsent([...plan.needs, ...plan.given], 'old-metastore-destroyed')) assertNoneServes(remains);
-  return finishPlan(app, connection, { plan, evidence, kind: forceNewClusterKind }, options);
+  const assertFeasible = () =>
+    Promise.all([
+      assertOldStoreGone(connection, remains, plan),
+      assertServersLostPromptly(cluster, plan.rebuild),
+    ]);
+  return finishPlan(app, connection, { plan, evidence, kind: forceNewClusterKind, assertFeasible }, options);
 };
+
+/** Refuses a plan that declares the old MetaStore destroyed while it still serves its registers. */
+async function assertOldStoreGone(
+  { cluster, config }: Connection,
+  remains: Remains,
+  plan: ForceNewClusterPlan,
+): Promise<void> {
+  if (plan.start === 'running' || !hasConsent([...plan.needs, ...plan.given], 'old-metastore-destroyed'))
+    return;
+  assertNoneServes(remains);
+  // The observation covers only the members, and clients may also use other addresses.
+  const endpoints = config.metaStore.kind === 'etcd' ? config.metaStore.endpoints : [];
+  if (endpoints.some((url) => remains.members.every(({ clientUrl }) => clientUrl !== url)))
+    await waitAtMost(cluster.clock, PLAN_PATIENCE_MS, assertNotServing(cluster.metaStore));
+}
 
 /**
  * Replaces Restate's metadata store. For etcd, a new cluster is created in private from a copy of a

@@ -24,7 +24,7 @@ import {
 import { newLogIn } from '../../engines/native/cluster.ts';
 import { openLog } from '../../engines/native/connection.ts';
 import { type ExportSummary, openExport } from '../../engines/native/observe/heldEntries.ts';
-import { assertOneCluster } from '../../engines/native/observe/liveness.ts';
+import { assertOneCluster, checkPromptly } from '../../engines/native/observe/liveness.ts';
 import { currentRegister } from '../../engines/native/registers/currentRegister.ts';
 import { openLaterEntries, recordLaterExport } from '../../engines/native/restore/laterEntries.ts';
 import { type Unread, unreadText } from '../../log/client/checkTail.ts';
@@ -146,6 +146,7 @@ export const logTrimCommand: Command<App, 'log trim'> = async (app, [name = ''],
   // Trimming based on an outdated register could delete entries by mistake.
   await currentRegister(connection.cluster, parseLogId(name));
   if (options.flag('apply')) await assertOneCluster(connection.cluster);
+  else await checkPromptly(connection.cluster, assertOneCluster);
   const log = openLog(connection, parseLogId(name));
   const { trimPoint: before } = await log.assertTrimmable(trimPoint);
   const drops = trimPoint > before ? trimPoint - before : 0n;

@@ -3,7 +3,7 @@ import type { Command } from '../../cli/app.ts';
 import { evidenceFrom, parseCheckTime } from '../../cli/evidence.ts';
 import { type Options, parseLogId } from '../../cli/options.ts';
 import { nextCommand } from '../../core/commandLine.ts';
-import { expandAll } from '../../core/consent.ts';
+import { expandAll, hasConsent } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
 import { refusal, usageError } from '../../core/errors.ts';
 import type { Observation } from '../../core/evidence.ts';
@@ -13,13 +13,18 @@ import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import type { Consent } from '../../core/native/reconstruct/consent.ts';
 import { logsIn } from '../../core/native/reconstruct/reconstruct.ts';
 import { assertMembersAgree } from '../../engines/common/memberAgreement.ts';
+import type { Cluster } from '../../engines/native/cluster.ts';
+import { PLAN_PATIENCE_MS } from '../../engines/native/observe/liveness.ts';
 import { observe } from '../../engines/native/observe/observe.ts';
 import { assertDestroyed } from '../../engines/native/observe/usableMetaStore.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import { finishPlan } from '../../plans/flow.ts';
+import { waitAtMost } from '../../system/hedge.ts';
 import type { App } from '../shared/app.ts';
 import { openEvidence } from '../shared/openEvidence.ts';
+import { assertServersLostPromptly } from './native/lostServers.ts';
 import { planRebuild, rebuildKind } from './native/plan.ts';
+import { rebuildRequirements } from './native/requirements.ts';
 import type { RebuildPlan } from './native/schema.ts';
 import { rebuildRegisters } from './restate/command.ts';
 
@@ -38,10 +43,13 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
   const answering = observation.servers.filter(({ answer }) => answer.kind === 'answered' && !answer.offline);
   stage.done(`${answering.length} of ${observation.servers.length} answer`);
   requireEvidence(observation);
-  requireRegisters(app, observation, options);
+  if (options.flag('apply')) requireRegisters(observation);
+  else if (!observation.registerReadable)
+    app.reporter.warn(
+      'The target MetaStore is unreachable, so this plan assumes that its registers are empty.',
+    );
   const consent = consentFrom(options, logsIn(observation));
   assertKnownLogs(observation, consent);
-  if (consent.oldMetaStoreDestroyed) await assertDestroyed(cluster.metaStore, into);
   const plan = planRebuild({
     observation,
     clusterName: cluster.name,
@@ -60,9 +68,24 @@ export const rebuildMetastoreCommand: Command<App, 'rebuild-metastore'> = async 
     danger === undefined
       ? rebuildKind
       : { ...rebuildKind, wayWithoutLoss: () => nextCommand('force-new-cluster') };
-  const exit = await finishPlan(app, connection, { plan, evidence, kind }, options);
+  const assertFeasible = async () => {
+    requireRegisters(observation);
+    await Promise.all([assertOldStoreGone(cluster, into, plan), assertServersLostPromptly(cluster, plan)]);
+  };
+  const exit = await finishPlan(app, connection, { plan, evidence, kind, assertFeasible }, options);
   return danger !== undefined && exit === EXIT.done ? EXIT.attention : exit;
 };
+
+/** A plan that only asks for the consent does not wait for a store that is down. */
+async function assertOldStoreGone(
+  { metaStore, clock }: Cluster,
+  into: MetaStore,
+  plan: RebuildPlan,
+): Promise<void> {
+  if (plan.consent.oldMetaStoreDestroyed) await assertDestroyed(metaStore, into);
+  else if (hasConsent(rebuildRequirements(plan).consents, 'old-metastore-destroyed'))
+    await waitAtMost(clock, PLAN_PATIENCE_MS, assertDestroyed(metaStore, into));
+}
 
 function hasStartedEmpty({ description }: MetaStore, { registerReadable, registers }: Observation): boolean {
   return metaStoreTraits(description.kind).isReplicated && registerReadable && registers.length === 0;
@@ -139,15 +162,10 @@ function requireEvidence(observation: Observation): void {
  * If the MetaStore is unreachable, only planning is allowed. Applying would seal the log, fail to write the
  * chain, and leave the log sealed.
  */
-function requireRegisters(app: App, observation: Observation, options: Options<'rebuild-metastore'>): void {
-  if (observation.registerReadable) return;
-  const message = 'The target MetaStore is unreachable.';
-  if (options.flag('apply'))
-    throw refusal('E_METASTORE_UNAVAILABLE', {
-      message,
-      hint: 'Start an empty MetaStore at that address, or choose another with `--into`.',
-    });
-  app.reporter.warn(
-    `${message} This plan assumes that its registers are empty. Plan again before you apply.`,
-  );
+function requireRegisters({ registerReadable }: Observation): void {
+  if (registerReadable) return;
+  throw refusal('E_METASTORE_UNAVAILABLE', {
+    message: 'The target MetaStore is unreachable.',
+    hint: 'Start an empty MetaStore at that address, or choose another with `--into`. Then plan again.',
+  });
 }

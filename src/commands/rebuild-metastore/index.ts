@@ -2,6 +2,7 @@ export { consentFrom } from './command.ts';
 export { adviseBringingBack } from './native/advice.ts';
 export { applyRebuild, rebuildSteps } from './native/apply.ts';
 export { isRebuildNeeded, type PlanInput } from './native/draft.ts';
+export { assertServersLostPromptly } from './native/lostServers.ts';
 export { planRebuild } from './native/plan.ts';
 export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
 export { requirementsWithRebuild } from './native/requirements.ts';

@@ -10,7 +10,7 @@ import { finishPlan } from '../../plans/flow.ts';
 import type { App } from '../shared/app.ts';
 import { withChosenHistory } from '../shared/selectHistory.ts';
 import { chooseJob } from './job.ts';
-import { observeAndPlan, restoreKind } from './native/log/plan.ts';
+import { assertLastLost, observeAndPlan, restoreKind } from './native/log/plan.ts';
 import { observePast } from './native/past/observe.ts';
 import { planRestoreAs, restoreAsKind } from './native/past/plan.ts';
 import { observeAndPlanPoint } from './native/point/observe.ts';
@@ -29,7 +29,8 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
         parseLogId(job.name),
         acceptLoss,
       );
-      return await finishPlan(app, job.connection, { plan, kind: restoreKind }, options);
+      const assertFeasible = () => assertLastLost(cluster, plan);
+      return await finishPlan(app, job.connection, { plan, kind: restoreKind, assertFeasible }, options);
     }
     case 'native point': {
       const { connection, wanted } = job;

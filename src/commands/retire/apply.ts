@@ -47,8 +47,7 @@ export function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetireP
     steps: [
       checkStep(async ({ cluster, plan }) => {
         await assertHolds(cluster, plan);
-        const stores = plan.stores.map((storeId) => ({ serverId: server, storeId }));
-        if (plan.destroyed) await assertNotAlive(cluster, stores);
+        if (plan.destroyed) await assertStoresDestroyed(cluster, plan);
       }),
       storeId !== undefined &&
         !alreadyRetired && {
@@ -73,6 +72,16 @@ export function retireSteps(plan: Draft<RetirePlan>): Procedure<Applying<RetireP
 }
 
 export const applyRetire = applier(retireSteps);
+
+export function assertStoresDestroyed(
+  cluster: Cluster,
+  { server, stores }: Pick<RetirePlan, 'server' | 'stores'>,
+): Promise<void> {
+  return assertNotAlive(
+    cluster,
+    stores.map((storeId) => ({ serverId: server, storeId })),
+  );
+}
 
 /** Checks that the plan still holds, and returns the observation that shows it. */
 async function assertHolds(

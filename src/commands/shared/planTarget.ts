@@ -12,7 +12,7 @@ import { assertMembersAgree } from '../../engines/common/memberAgreement.ts';
 import type { MetaStoreAdmin, RegisterStoreAdmin } from '../../engines/metastore/admin.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';
-import { assertOneCluster } from '../../engines/native/observe/liveness.ts';
+import { assertOneCluster, checkPromptly, PLAN_PATIENCE_MS } from '../../engines/native/observe/liveness.ts';
 import type { ExtraEvidence } from '../../engines/native/observe/observe.ts';
 import type { RegisterKeep } from '../../engines/restate/cluster.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
@@ -24,6 +24,7 @@ import type { Plan } from '../../plans/plan.ts';
 import { handOverRuns } from '../../runs/directory.ts';
 import type { Journal } from '../../runs/journal.ts';
 import type { RunStore } from '../../runs/store.ts';
+import { waitAtMost } from '../../system/hedge.ts';
 import type { RegistersPlan } from '../rebuild-metastore/restate/schema.ts';
 import { openEvidence } from './openEvidence.ts';
 import { isRestatePlan } from './restatePlanHead.ts';
@@ -74,8 +75,6 @@ export interface RestateApplying<P extends Plan> extends RestateContext {
   readonly journal: Journal;
 }
 
-/** A plan has already waited for the members that are down. */
-const COMPARE_MS = 1_000;
 const STORE_RECOVERIES: ReadonlySet<string> = new Set([
   'rebuild-metastore',
   'force-new-cluster',
@@ -95,13 +94,14 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     },
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
     compareConfig: async ({ kind }) => {
-      const { differences, tasks } = await compareConfig(connection, { patienceMs: COMPARE_MS });
+      const { differences, tasks } = await compareConfig(connection, { patienceMs: PLAN_PATIENCE_MS });
       return {
         warnings: differences.map(({ message }) => message),
         tasks: STORE_RECOVERIES.has(kind) ? tasks : [],
       };
     },
-    assertChangeable: async (saved) => {
+    assertChangeable: async (saved, options) => {
+      if (options?.isOnlyShown) return await assertChangeablePromptly(drivers, connection, saved);
       // After the loss of a zone, each check can wait for a timeout.
       await Promise.all([
         connection.engine === 'native' && assertOneCluster(connection.cluster),
@@ -111,6 +111,19 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     },
     openContext: (evidence, { journal }) => openRun(drivers, connection, evidence, { runs, journal }),
   };
+}
+
+/** `assertRebuildAllowed` is omitted, because the planning has just made that check. */
+async function assertChangeablePromptly(
+  drivers: Host,
+  connection: AnyConnection,
+  saved: SavedPlan,
+): Promise<void> {
+  const { clock } = connection.engine === 'native' ? connection.cluster : connection;
+  await Promise.all([
+    connection.engine === 'native' && checkPromptly(connection.cluster, assertOneCluster),
+    waitAtMost(clock, PLAN_PATIENCE_MS, assertTargetAgrees(drivers, connection, saved)),
+  ]);
 }
 
 /** A saved plan or an interrupted run may be older than the cluster's replacement. */

@@ -43,6 +43,8 @@ export interface LogCommand<P extends LogPlan, Result = unknown> extends NativeP
   readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
   /** Whether the result for one log needs no attention. */
   isClean(result: Result): boolean;
+  /** Throws the refusal that the steps for one log would raise in the cluster as it is. */
+  assertFeasible?(cluster: Cluster, plan: P): Promise<void>;
   /** Throws if the plans of all logs are refused for another reason than an unsealable loglet. */
   refuseAll?(plans: readonly P[]): void;
 }
@@ -66,15 +68,22 @@ export async function planForLogs<P extends LogPlan>(
   const { cluster } = connection;
   const named = [...new Set(names)].map(parseLogId);
   const [only] = named;
-  if (only !== undefined && named.length === 1)
-    return finishPlan(app, connection, { plan: await planOne(cluster, only, named), kind }, options);
+  if (only !== undefined && named.length === 1) {
+    const plan = await planOne(cluster, only, named);
+    const assertFeasible = async () => await kind.assertFeasible?.(cluster, plan);
+    return finishPlan(app, connection, { plan, kind, assertFeasible }, options);
+  }
   const logServers = new Map([...cluster.logServers].map(([id, server]) => [id, askedOnce(server)]));
   // `--accept-loss all` may mean a log of that name which is no longer selected, so `planOne` gets every known log.
   const { logs, known, unexamined } =
     named.length > 0
       ? { logs: named, known: named, unexamined: [] }
       : await selectLogs(cluster, command, isAsRequested);
-  const planned = await planEach(logs, (log) => planOne({ ...cluster, logServers }, log, known));
+  const planned = await planEach(logs, async (log) => {
+    const part = await planOne({ ...cluster, logServers }, log, known);
+    await kind.assertFeasible?.({ ...cluster, logServers }, part);
+    return part;
+  });
   const plan = planSeveral({
     cluster: { id: cluster.clusterId, name: cluster.name },
     command,
@@ -112,13 +121,22 @@ export async function planEach<P extends LogPlan>(
 }
 
 /**
- * Wraps a server so that it is asked for its status only once while many logs are planned. An unreachable
+ * Wraps a server so that it is asked for its status and its peers only once while many logs are planned. An unreachable
  * server then costs only one timeout, and no server is flooded until it looks unreachable.
  */
 function askedOnce(server: LogServer): LogServer {
   let asked: Promise<ServerStatus> | undefined;
   const status = () => (asked ??= server.status());
-  return withMethods(server, { status, states: (...args) => status().then(() => server.states(...args)) });
+  const peers = new Map<string, ReturnType<LogServer['reachPeers']>>();
+  return withMethods(server, {
+    status,
+    states: (...args) => status().then(() => server.states(...args)),
+    reachPeers: (serverIds) => {
+      const reached = peers.get(serverIds.join()) ?? server.reachPeers(serverIds);
+      peers.set(serverIds.join(), reached);
+      return reached;
+    },
+  });
 }
 
 /**

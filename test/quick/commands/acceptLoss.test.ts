@@ -58,7 +58,11 @@ async function run(site: RestoredSite, line: string): Promise<Printed> {
     typed: typedIn(argv),
     connect: async () => connection,
     connectAny: async () => connection,
-    planTarget: () => ({ nameMetaStore: () => 'memory', compareConfig: async () => ({ warnings: [] }) }),
+    planTarget: () => ({
+      nameMetaStore: () => 'memory',
+      assertChangeable: async () => {},
+      compareConfig: async () => ({ warnings: [] }),
+    }),
     out: {
       table: () => '',
       result: (value: object, text: () => string, next?: Advice) => {

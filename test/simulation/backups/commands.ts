@@ -98,11 +98,11 @@ export async function restoreTo(site: Site, wanted: string, options = {}, proces
     site.clusterId = id;
   };
   if (plan.decision !== 'apply') return { ...plan, exit: 0 };
-  const { exit } = await restorePointKind.apply(plan, {
-    ...toRun(cluster),
-    connectAs,
-    adoptClusterId,
-  } as never);
+  const context = { ...toRun(cluster), connectAs, adoptClusterId };
+  const { exit } = await restorePointKind.apply(plan, context as never).catch((error: unknown) => {
+    if (options.isUndisturbed) site.world.requireNotRefused(error);
+    throw error;
+  });
   return { ...plan, exit };
 }
 

@@ -1,5 +1,6 @@
 import type { Durability } from '../../../src/core/durability.ts';
-import { isFailure } from '../../../src/core/errors.ts';
+import { ERROR_CATALOGUE, EXIT } from '../../../src/core/errorCatalogue.ts';
+import { DrError, isFailure, messageOf, NOTHING_CHANGED } from '../../../src/core/errors.ts';
 import { type LogId, logId } from '../../../src/core/ids.ts';
 import type { Violation } from '../checkers/checkers.ts';
 import { Network } from '../sim/network.ts';
@@ -112,6 +113,13 @@ export class BackupWorld {
     if (holds) return;
     this.violations.push({ invariant, message });
     this.story.tell(() => `== violated: ${message}`);
+  }
+
+  /** Call it with the error of an apply that directly followed its plan, while no other operator was at work. */
+  requireNotRefused(error: unknown): void {
+    const isRefusal = error instanceof DrError && error.message.endsWith(NOTHING_CHANGED.text);
+    const isRefused = isRefusal && ERROR_CATALOGUE[error.code].exit === EXIT.refused;
+    this.require('a plan that has its consents applies', !isRefused, messageOf(error));
   }
 
   /** Returns `undefined` if the work fails with an error that a user would be shown. Any other is a bug. */

@@ -13,7 +13,6 @@ import {
   writtenFileSchema,
 } from '../../../core/native/reconstruct/rebuild.ts';
 import { logsText, plural } from '../../../core/text.ts';
-import { assertNoneDenies, assertNotAlive } from '../../../engines/native/observe/liveness.ts';
 import { observe } from '../../../engines/native/observe/observe.ts';
 import { assertDestroyed } from '../../../engines/native/observe/usableMetaStore.ts';
 import {
@@ -41,6 +40,7 @@ import {
   setAsideLoglets,
   writeOtherSide,
 } from '../../../engines/native/registers/restoreRegister.ts';
+import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { checkStep, completePlan, forLog, type Procedure, runProcedure } from '../../../plans/steps.ts';
 import { isResumed } from '../../../runs/journal.ts';
@@ -48,10 +48,14 @@ import { type Step, StepResult, type Steps, stepResult } from '../../../runs/ste
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Applying } from '../../shared/planTarget.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './draft.ts';
+import { assertServersLost } from './lostServers.ts';
 import { outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
 
-export type ApplyInput = RebuildInput & Applying<RebuildPlan>;
+export interface ApplyInput extends RebuildInput, Applying<RebuildPlan> {
+  /** The store that `into` replaces. The default is the configured one. */
+  readonly replaced?: MetaStore;
+}
 
 /**
  * Applies a reviewed plan (protocol §5). The order matters:
@@ -138,18 +142,9 @@ async function assertPlanHolds(input: ApplyInput): Promise<void> {
   // on which the plan was based.
   const again = await planAgain(input, { renew: true });
   if (fingerprintOf(again, plan) !== fingerprintOf(plan)) throw outOfDate(plan, again, NOTHING_CHANGED);
-  if (plan.consent.oldMetaStoreDestroyed) await assertDestroyed(input.cluster.metaStore, input.into);
-  const givenUp = plan.logs.filter((log) => log.decision === 'install' && log.lastSegment === 'unsealable');
-  await assertNotAlive(
-    input.cluster,
-    givenUp.flatMap(({ segments }) => segments.at(-1)?.nodeset ?? []),
-  );
-  // A server that answers may hold the evidence that an unproven chain lacks.
-  if (plan.logs.some(({ decision, verdict }) => decision === 'install' && verdict === 'unproven'))
-    await assertNoneDenies(
-      input.cluster,
-      plan.servers.filter(({ state }) => state === 'silent').map(({ id }) => id),
-    );
+  if (plan.consent.oldMetaStoreDestroyed)
+    await assertDestroyed(input.replaced ?? input.cluster.metaStore, input.into);
+  await assertServersLost(input.cluster, plan);
 }
 
 async function planAgain(

@@ -4,6 +4,7 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import type { SealStep } from '../../../core/native/seal.ts';
 import { anyOfText } from '../../../core/text.ts';
+import { assertNotAlive, checkPromptly } from '../../../engines/native/observe/liveness.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { planner } from '../../../plans/steps.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
@@ -31,6 +32,10 @@ export const sealKind: LogCommand<SealPlan, SealStep> = {
   exitCode: (plan) =>
     plan.sealable && !hasConsent(plan.given, 'accept-loss') ? exitByDecision(plan) : EXIT.attention,
   refuseUnlessApplicable,
+  assertFeasible: async (cluster, { needs, nodeset }) => {
+    if (hasConsent(needs, 'accept-loss'))
+      await checkPromptly(cluster, (prompt) => assertNotAlive(prompt, nodeset));
+  },
   apply: async (plan, { cluster, journal }) => {
     const result = await applySeal({ cluster, plan, journal });
     const { whole: sealedOn, ...rest } = result;

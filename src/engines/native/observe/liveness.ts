@@ -1,4 +1,4 @@
-import { DrError, messageOf, refusal } from '../../../core/errors.ts';
+import { attempt, DrError, messageOf, refusal } from '../../../core/errors.ts';
 import type { Observation, Sighting } from '../../../core/evidence.ts';
 import type { ServerId, StoreId } from '../../../core/ids.ts';
 import type { Segment } from '../../../core/native/chain.ts';
@@ -7,11 +7,38 @@ import { listed } from '../../../core/text.ts';
 import { askEach, askStatus, valuesIn } from '../../../log/askAll.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import { classifyAccessFailure } from '../../../system/accessFailure.ts';
+import { waitAtMost } from '../../../system/hedge.ts';
 import type { Cluster } from '../cluster.ts';
 import { hasFormerId } from './formerStores.ts';
 import { findFailingRequest } from './requestProbe.ts';
 
 type Servers = Pick<Cluster, 'logServers' | 'clusterId'>;
+
+/** A plan has already waited for the servers that are down, so its checks give a server only this long to answer. */
+export const PLAN_PATIENCE_MS = 1_000;
+
+/**
+ * Runs one of an apply's checks for a plan, without the servers that are slow to answer. A refusal is confirmed with
+ * all servers, because a slow one would otherwise look as if only the others could reach it.
+ */
+export async function checkPromptly(
+  cluster: Cluster,
+  check: (cluster: Cluster) => Promise<void>,
+): Promise<void> {
+  const prompt = new Set<ServerId>();
+  const asked = [...cluster.logServers].map(async ([id, server]) => {
+    await attempt(() => server.status());
+    prompt.add(id);
+  });
+  await waitAtMost(cluster.clock, PLAN_PATIENCE_MS, Promise.all(asked));
+  const logServers = new Map([...cluster.logServers].filter(([id]) => prompt.has(id)));
+  try {
+    await check({ ...cluster, logServers });
+  } catch (error) {
+    if (logServers.size === cluster.logServers.size) throw error;
+    await check(cluster);
+  }
+}
 
 /** Adds to each unreachable server which of the other servers can reach it. */
 export async function withSightings(cluster: Cluster, observation: Observation): Promise<Observation> {

@@ -27,7 +27,11 @@ async function findMemberObstacle(metaStore: MetaStore): Promise<string | undefi
 
 /** Refuses `--old-metastore-destroyed` for a rebuild into another MetaStore while the configured one still runs. */
 export async function assertDestroyed(configured: MetaStore, into: MetaStore): Promise<void> {
-  if (String(configured.description.endpoints) === String(into.description.endpoints)) return;
+  if (String(configured.description.endpoints) !== String(into.description.endpoints))
+    await assertNotServing(configured);
+}
+
+export async function assertNotServing(configured: MetaStore): Promise<void> {
   // If a member survives without its majority, each of these requests waits for an election.
   const [logs, error, ofMember] = await Promise.all([
     ignorePortError(() => configured.list()),
@@ -40,6 +44,6 @@ export async function assertDestroyed(configured: MetaStore, into: MetaStore): P
     obstacle === undefined ? 'It still serves its chains' : `It answers, but cannot be used (${obstacle})`;
   throw refusal('E_SERVER_ALIVE', {
     message: `The configured MetaStore is not destroyed. ${proof}.`,
-    hint: 'Stop that MetaStore permanently, or omit --old-metastore-destroyed.',
+    hint: 'Stop that MetaStore permanently, and plan again. If it still works, it needs no replacement.',
   });
 }

@@ -154,8 +154,10 @@ async function runRestore(estate: Estate, site: Site, wanted: string, options, g
   // The calls of a process take time, so that the bystanders get to run between them.
   const process = given ?? world.process('restore');
   const { asCopy = false, abandon = false } = options;
+  // The caller passes a process only to kill or suspend it, or to stop a server meanwhile.
+  const request = { asCopy, abandon, isUndisturbed: given === undefined };
   try {
-    return await restoreTo(site, wanted, { asCopy, abandon }, process);
+    return await restoreTo(site, wanted, request, process);
   } catch (error) {
     if (error.context?.histories === undefined) throw error;
     const from = production.site.clusterId;
@@ -164,7 +166,7 @@ async function runRestore(estate: Estate, site: Site, wanted: string, options, g
     const mayAsk = isContested || (isConfigOutdated && haveClaims(estate, ids));
     world.require('a copy never affects production', mayAsk, error.message);
     world.require('production is among the choices', ids.includes(from), error.message);
-    return await restoreTo(site, wanted, { asCopy, abandon, from }, process);
+    return await restoreTo(site, wanted, { ...request, from }, process);
   }
 }
 

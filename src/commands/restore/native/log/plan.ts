@@ -7,13 +7,20 @@ import { NOTHING_CHANGED, refusal } from '../../../../core/errors.ts';
 import { deriveState } from '../../../../core/findings/native/clusterState.ts';
 import { barred, runChecks } from '../../../../core/findings/native/findings.ts';
 import type { LogId } from '../../../../core/ids.ts';
+import { lastSegment } from '../../../../core/native/chain.ts';
 import { joined } from '../../../../core/native/reconstruct/segments.ts';
 import type { RestoredSegment } from '../../../../core/native/restoredSegment.ts';
 import { describeRestoreAs } from '../../../../core/native/restorePoint.ts';
 import { intervals, listOf, plural } from '../../../../core/text.ts';
-import { type DataBackup, requireArchive, requireRegister } from '../../../../engines/native/cluster.ts';
+import {
+  type Cluster,
+  type DataBackup,
+  requireArchive,
+  requireRegister,
+} from '../../../../engines/native/cluster.ts';
 import { withArchivesRead } from '../../../../engines/native/observe/archives.ts';
 import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
+import { assertNotAlive, checkPromptly } from '../../../../engines/native/observe/liveness.ts';
 import { assertOwnRepository, readRequirements } from '../../../../engines/native/observe/ownRepository.ts';
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import { assertRestoreFits } from '../../../../engines/native/restore/installArchives.ts';
@@ -147,6 +154,13 @@ const VERDICTS = {
   partial: 'PARTIAL: the repository does not hold everything that is missing.',
   'nothing held': 'NONE of the missing entries are in the repository.',
 } as const;
+
+/** Throws if the plan would end the last loglet without a server that is running. */
+export async function assertLastLost(cluster: Cluster, { logId, segments }: RestorePlan): Promise<void> {
+  if (!segments.some(({ place }) => place === 'last')) return;
+  const { loss, nodeset } = lastSegment(await requireRegister(cluster, logId));
+  if (loss === undefined) await checkPromptly(cluster, (prompt) => assertNotAlive(prompt, nodeset));
+}
 
 /** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
 export async function observeAndPlan(

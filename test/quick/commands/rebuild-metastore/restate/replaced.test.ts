@@ -36,7 +36,11 @@ function rebuild(setup: SampleArchive, registers = registersOfThree(), usesBacku
   const app = {
     ...context,
     absolute: (path: string) => path,
-    planTarget: () => ({ nameMetaStore: () => 'the store', compareConfig: async () => ({ warnings: [] }) }),
+    planTarget: () => ({
+      nameMetaStore: () => 'the store',
+      assertChangeable: async () => {},
+      compareConfig: async () => ({ warnings: [] }),
+    }),
     out: {
       result: (plan: object) => {
         throw Object.assign(new Error(PLANNED), { plan });

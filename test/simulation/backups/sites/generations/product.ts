@@ -105,7 +105,7 @@ export async function run(
     line: (_: unknown, text: string) => tell(() => text),
     table: (head: string[], rows: string[][]) => [head, ...rows].map((row) => row.join(' | ')).join('\n'),
   };
-  const { saveDamage, ...created } = createApp(site, process);
+  const { saveDamage, hasOpenedRun, ...created } = createApp(site, process);
   try {
     const deps = { ...created, out, ...app };
     const exit = await COMMANDS[verb](deps as never, args, new Options(values));
@@ -114,6 +114,7 @@ export async function run(
   } catch (error) {
     if (!isFailure(error)) throw error;
     tell(() => `failed: ${error.message}`);
+    if (hasOpenedRun() && process === undefined) site.world.requireNotRefused(error);
     return { error };
   } finally {
     await saveDamage();
@@ -200,7 +201,9 @@ function createApp(site: Site, process: SimProcess | undefined) {
   const config = readConfig(site);
   const prompter = { interactive: false };
   const connect = async () => ({ engine: 'native', config, cluster, prompter });
+  let hasOpenedRun = false;
   const openRun = async () => {
+    hasOpenedRun = true;
     const runId = random.ulid();
     return { runId, journal: memoryJournal({ runId, clock }).journal, finish: async () => {} };
   };
@@ -210,6 +213,7 @@ function createApp(site: Site, process: SimProcess | undefined) {
     reporter,
     prompter,
     saveDamage: () => damage.save(cluster),
+    hasOpenedRun: () => hasOpenedRun,
     version: 'simulated',
     flags: { json: false, yes: true },
     signal: new AbortController().signal,
