@@ -15,7 +15,6 @@ import {
   summarizeMembers,
   summarizeSurvivors,
 } from '../../engines/metastore/newCluster/text.ts';
-import { describeUnlistedLeft } from '../../engines/metastore/unlistedMembers.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import { rebuildLines, resultLines } from '../rebuild-metastore/index.ts';
 import type { ForceNewClusterPlan, healthSchema } from './schema.ts';
@@ -147,6 +146,6 @@ export function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): st
       ({ name, movedTo }) =>
         `The old data of ${name} is kept in ${movedTo}; never start ${product} on it again.`,
     ),
-    ...listOf(plan.postponed && describePostponed(plan.postponed), describeUnlistedLeft(plan.unread)),
+    ...listOf(plan.postponed && describePostponed(plan.postponed)),
   ].join('\n');
 }

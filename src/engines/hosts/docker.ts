@@ -17,7 +17,7 @@ const containerSchema = z.object({
     Env: z.array(z.string()).nullish(),
     WorkingDir: z.string().optional(),
   }),
-  HostConfig: z.object({ AutoRemove: z.boolean() }),
+  HostConfig: z.object({ AutoRemove: z.boolean(), RestartPolicy: z.object({ Name: z.string() }).optional() }),
   Mounts: z.array(z.object({ Type: z.string(), Destination: z.string() })),
 });
 type Container = z.infer<typeof containerSchema>;

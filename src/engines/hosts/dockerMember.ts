@@ -25,15 +25,17 @@ export function dockerMemberDriver(control: DockerControl, run: StreamingRunner)
       assertDataInVolume(server, await inspectContainer(run, server));
     },
     async describe(server) {
-      const { Path = '', Args, Config } = await inspectContainer(run, server);
+      const { Path = '', Args, Config, HostConfig } = await inspectContainer(run, server);
       const env = Object.fromEntries((Config.Env ?? []).map((one) => one.split(/=(.*)/s, 2)));
       // The command may be a shell script in a single word.
       const args = [Path, ...(Args ?? [])].flatMap((word) => splitWords(word.replaceAll('\\\n', ' ')));
       const [user] = Config.User?.split(':') ?? [];
+      const restartPolicy = HostConfig.RestartPolicy?.Name || 'no';
       return {
         label: `the container ${containerName(server)}`,
         configured: [{ args, env, cwd: Config.WorkingDir || '/', ...(user && { user }) }],
         running: [],
+        ...(!['always', 'unless-stopped'].includes(restartPolicy) && { restartPolicy }),
       };
     },
     // The container's restart policy decides whether it starts at boot.

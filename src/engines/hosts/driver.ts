@@ -90,6 +90,8 @@ export interface Service {
   readonly state?: ServerState;
   /** `false` if the server would not start after a reboot. */
   readonly isEnabled?: boolean;
+  /** A container's restart policy, if that does not start it at boot. `enable` does not change it. */
+  readonly restartPolicy?: string;
 }
 
 export interface Invocation {

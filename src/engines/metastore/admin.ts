@@ -92,6 +92,8 @@ export const memberHostSchema = z.strictObject({
   hasData: z.boolean().exactOptional(),
   /** Whether the service starts at boot. */
   isEnabled: z.boolean().exactOptional(),
+  /** Docker only: the container's restart policy, if that does not start it at boot. */
+  restartPolicy: z.string().exactOptional(),
   /** etcd only: the version of the service's program, and the size limit of its database. */
   version: z.string().exactOptional(),
   quotaBytes: z.number().exactOptional(),
@@ -103,6 +105,8 @@ export type MemberHost = Frozen<z.infer<typeof memberHostSchema>> & {
   readonly freeBytes?: number;
   /** Set unless the host reports the member as stopped. Plans omit it too. */
   readonly isRunning?: true;
+  /** ZooKeeper only: the voters that the member's settings list. Plans omit them too. */
+  readonly voters?: readonly Voter[];
 };
 
 /**
@@ -195,6 +199,8 @@ export type Isolated<T> = { readonly value: T; readonly clusterId: string; reado
 
 /** The serving cluster that a member joins. */
 export interface Joined {
+  /** Set if a majority of the configured members may not be a quorum yet, because the ensemble has further voters. */
+  readonly mayLackQuorum?: boolean;
   readonly runId: string;
   readonly clusterId: string;
   readonly through: readonly MemberConfig[];

@@ -132,7 +132,10 @@ export async function inspectRemains<Registers extends Closable, Contents extend
             context,
             clusters.filter((one) => !eligible.includes(one) && !one[0]?.lacksLogin),
           ),
-    unread: serving.length > 0 || admin.kind === 'file' ? [] : await listUnread(context, survivors, chosen),
+    unread:
+      serving.length > 0 || admin.kind === 'file'
+        ? []
+        : await listUnread(context, { survivors, chosen, hosts }),
     data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };
@@ -141,8 +144,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
 /** A copy of a member without a vote may be outdated, so only the operator can say that nothing is left on it. */
 async function listUnread<Registers, Contents extends SurvivorCopy>(
   { admin, rules, given, members, known }: Context<Registers, Contents>,
-  survivors: readonly FoundSurvivor<Contents>[],
-  chosen: FoundSurvivor<Contents> | undefined,
+  { survivors, chosen, hosts }: Pick<MetaStoreRemains<Contents>, 'survivors' | 'chosen' | 'hosts'>,
 ): Promise<UnreadData[]> {
   const copies = survivors
     .filter(({ name, contents }) => contents === undefined && given.some((one) => one.name === name))
@@ -164,7 +166,9 @@ async function listUnread<Registers, Contents extends SurvivorCopy>(
   const lists = survivors.flatMap(({ contents }) =>
     contents && rules.count(contents) > 0 ? [contents.voters ?? []] : [],
   );
-  return [...copies, ...unconfigured, ...(known ? listUnlistedVoters(known, lists) : [])];
+  // ZooKeeper saves its member list only with a snapshot, so the settings may be newer.
+  const inSettings = hosts.map(({ voters = [] }) => voters);
+  return [...copies, ...unconfigured, ...(known ? listUnlistedVoters(known, [...lists, ...inSettings]) : [])];
 }
 
 async function findFilled<Registers extends Closable, Contents>(

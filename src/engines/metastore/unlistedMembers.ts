@@ -48,8 +48,12 @@ function describeEntry({ name, address, clientUrl = 'CLIENT_URL' }: Voter): stri
 export function describeUnlistedLeft(unread: readonly UnreadData[] = []): string | undefined {
   const names = unread.filter(({ isVoter }) => isVoter).map(({ name }) => name.replace(/^member\./, ''));
   if (names.length === 0) return undefined;
+  const stop =
+    `Stop and disable ${listed(names)}, and remove ${inflect(names.length, 'its address', 'their addresses')} ` +
+    'from every client. A client could otherwise read the old data there.';
+  if (!names.some((name) => name.startsWith('server.'))) return stop;
   return (
-    `Still to do: stop and disable ${listed(names)}, and remove ${inflect(names.length, 'its address', 'their addresses')} ` +
-    'from every client. A client could otherwise read the old data there.'
+    `${stop} Also correct the \`server.N\` lines of every server, and restart the servers one at a time. ` +
+    'Until then, the ensemble counts a missing voter, and tolerates fewer failures.'
   );
 }

@@ -11,7 +11,7 @@ import { RESUME_FLAG } from '../../../core/restate/application/subscriptions.ts'
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
-import { describeUnlistedLeft } from '../../../engines/metastore/unlistedMembers.ts';
+import { listTasks } from '../../../engines/metastore/newCluster/tasks.ts';
 import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
 import { completePlan, runProcedure } from '../../../plans/steps.ts';
@@ -74,11 +74,8 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
         }),
         ...applied,
       },
-      text: listOf(
-        writtenText(done, applied),
-        describeUnlistedLeft(done.newEtcd?.unread),
-        await admin?.describeCopies(),
-      ).join('\n'),
+      text: listOf(writtenText(done, applied), await admin?.describeCopies()).join('\n'),
+      tasks: done.newEtcd ? listTasks(done.newEtcd) : [],
       next: adviseAfterApply(done, applied),
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };

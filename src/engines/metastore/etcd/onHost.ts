@@ -73,6 +73,10 @@ function checkSettings(): string[] {
       'fail "etcd uses $1; set the $3 of this member, and plan again"; }',
     'same "$(setting data.dir)" "$data" dataDir',
     `same "$(setting wal.dir)" "\${logs:-$data/member/wal}" walDir`,
+    // A flag needs no value. The last setting wins.
+    `! echo "$text" | tr -d "\\042\\047" | grep -v "^ *#" | grep -oiE "force.new.cluster(=[^ ]*|: *[^ ]*| |$)" | tail -n 1 | ` +
+      'grep -qiE "cluster( ?|[=:] *(true|t|1))$" || ' +
+      'fail "remove force-new-cluster from the settings, or etcd leaves the cluster at every start"',
   ];
 }
 

@@ -190,10 +190,12 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
         logDir: layout.logDir,
         owner: owner?.name,
         isEnabled: service.isEnabled,
+        restartPolicy: service.restartPolicy,
         version,
         freeBytes,
         quotaBytes: layout.quotaBytes,
         observers: layout.observers,
+        voters: layout.voters,
       }),
     };
   }

@@ -8,7 +8,7 @@ import type { DataFile, MemberLayout, MemberProduct } from './product.ts';
 /** The result of inspecting a host on which the member can be replaced. */
 export interface Inspection {
   readonly server: HostedServer;
-  readonly service: Pick<Service, 'label' | 'isEnabled'>;
+  readonly service: Pick<Service, 'label' | 'isEnabled' | 'restartPolicy'>;
   /** Whether the system reports the member as stopped. */
   readonly isStopped: boolean;
   readonly layout: MemberLayout;

@@ -176,7 +176,7 @@ function withDocker(control: DockerControl, server: HostedServer, script: string
   const container = scriptText([containerName(server)]);
   const inspect = (template: string): string => `docker container inspect -f '${template}' ${container}`;
   // The other variables may hold secrets, which must not appear in a command line.
-  const paths = `${inspect('{{range .Config.Env}}{{println .}}{{end}}')} | grep -E '^[A-Z_]*_(DIR|FILE)='`;
+  const paths = `${inspect('{{range .Config.Env}}{{println .}}{{end}}')} | grep -E '^[A-Z_]*_(DIR|FILE|FORCE_NEW_CLUSTER)='`;
   const checks = [
     ...(guard.checks ?? []),
     '[ "$3" = false ] || fail "stopping would delete this container (--rm)"',

@@ -1,4 +1,5 @@
 import type { HostedServer, Service } from '../../hosts/driver.ts';
+import type { Voter } from '../memberList/memberList.ts';
 
 /** The directories and the user of a member. The paths are on the member's host. */
 export interface MemberLayout {
@@ -15,6 +16,8 @@ export interface MemberLayout {
   readonly myid?: number;
   /** ZooKeeper's observers, if it has any. */
   readonly observers?: readonly { readonly myid: number; readonly host: string }[];
+  /** ZooKeeper's voters, which may be newer than those in the member's data. */
+  readonly voters?: readonly Voter[];
   /** The size limit of etcd's database, if its settings are known and set one. */
   readonly quotaBytes?: number;
 }

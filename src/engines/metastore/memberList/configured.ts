@@ -1,5 +1,6 @@
 import type { AnyConfig, ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
 import { listZooKeeperMembers } from '../../../config/zookeeperMetaStore.ts';
+import { isMajority } from '../../../core/placement/tolerance.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
 import type { RecordedStore } from '../../../repository/checks/storeRecord.ts';
@@ -36,7 +37,10 @@ export function listUnconfigured<V extends Voter>(metaStore: MetaStoreConfig, vo
   );
 }
 
-/** A server without a `myid` may be known to the ensemble by another host name, so each one accounts for a voter. */
+/**
+ * A server without a `myid` may be known to the ensemble by another host name, so each one accounts for a voter. If
+ * most servers have the same host name in both places, a different one is more likely to be a replacement.
+ */
 function listUnconfiguredServers<V extends Voter>(
   config: ZooKeeperMetaStoreConfig,
   voters: readonly V[],
@@ -51,5 +55,10 @@ function listUnconfiguredServers<V extends Voter>(
     if (at >= 0) unmatched.splice(at, 1);
     else if (myid === undefined) unidentified += 1;
   }
-  return unmatched.length > unidentified ? unmatched : [];
+  if (unmatched.length > unidentified) return unmatched;
+  const sameHosts = servers.filter(({ host }) => voters.some(({ address }) => address === host));
+  // A server's own line may have a wildcard instead of its address.
+  return isMajority(sameHosts.length, servers.length)
+    ? unmatched.filter(({ address }) => !['0.0.0.0', '::'].includes(address))
+    : [];
 }

@@ -4,14 +4,14 @@ import { type ConsentFlag, hasConsent, type Risk } from '../../../core/consent.t
 import { refusal } from '../../../core/errors.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
-import { inflect, listOf, plural } from '../../../core/text.ts';
+import { inflect, listed, listOf, plural } from '../../../core/text.ts';
 import { describeObstacles, type MemberHost, type MemberStatus, type SurvivorCopy } from '../admin.ts';
 import type { MetaStoreRemains } from '../remains.ts';
 import type { FoundSurvivor } from '../survivors.ts';
 import { findDefect, findListing, listMembership } from './clusters.ts';
 import { type Changes, converge, type Host } from './converge.ts';
 import { classifyHost, findRisk, type HostObservation } from './hostStates.ts';
-import { describeHostProblems } from './problems.ts';
+import { describeHostProblems, listRestartFaults } from './problems.ts';
 import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
 
 /** What the operator has asked for. */
@@ -48,15 +48,18 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
   const toConfigs = (names: readonly string[]) =>
     names.flatMap((name) => members.filter((member) => member.name === name)).map(toMemberConfig);
   const [first, ...cofounders] = toConfigs(changes.founders);
+  const hostStates = hosts.map((host) => describeHost(host, { ...input, replace }, changes, start));
+  assertDataFound(hostStates, input.hosts);
+  if (start !== 'running') assertQuorum([...changes.founders, ...changes.additions], input.hosts);
   return {
     serving: serving.map(toMemberConfig),
     additions: toConfigs(changes.additions),
-    hostStates: hosts.map((host) => describeHost(host, { ...input, replace }, changes, start)),
+    hostStates,
     ...omitUndefined({
       first,
       servingClusterId: serving[0]?.clusterId,
       cofounders: unlessEmpty(cofounders),
-      hosts: unlessEmpty(input.hosts.map(({ freeBytes: _, isRunning: __, ...host }) => host)),
+      hosts: unlessEmpty(input.hosts.map(({ freeBytes: _, isRunning: __, voters: ___, ...host }) => host)),
       removals: unlessEmpty(changes.removals),
       unconfigured: unlessEmpty(
         unconfigured.filter((one) => one.hasStarted && !changes.removals.includes(one)),
@@ -127,6 +130,33 @@ function expectOldData({
   return data.kind === 'none' && (answers || host?.hasData) ? 'expendable' : 'unexpected';
 }
 
+/** The script on the host makes the same check, but only after the LogServers have been fenced. */
+function assertDataFound(planned: readonly PlannedHost[], hosts: readonly MemberHost[]): void {
+  const host = hosts.find(
+    ({ name, hasData }) =>
+      hasData === false && planned.some((one) => one.name === name && one.oldData === 'copied'),
+  );
+  if (host === undefined) return;
+  throw refusal('E_NODE_CONTROL', {
+    message: `${host.name} keeps its data elsewhere than in ${host.dataDir}.`,
+    hint: 'Set the `dataDir` of that member, and plan again.',
+  });
+}
+
+/** A new ensemble keeps the `server.N` lines of its hosts, so those decide how many servers it needs. */
+function assertQuorum(placed: readonly string[], hosts: readonly MemberHost[]): void {
+  const host = hosts.find(
+    ({ name, voters = [] }) => placed.includes(name) && !isMajority(placed.length, voters.length),
+  );
+  if (host?.voters === undefined) return;
+  throw refusal('E_NODE_CONTROL', {
+    message:
+      `The settings of ${host.name} list ${plural(host.voters.length, 'voter')}, ` +
+      `so ${listed(placed)} would have no quorum.`,
+    hint: 'Add the other servers to `metaStore`, or remove their `server.N` lines on every host. Then plan again.',
+  });
+}
+
 function tooFewHosts(engine: string, hosts: readonly MemberHost[]): Error {
   const obstacles = describeObstacles(hosts.filter(({ obstacle }) => obstacle));
   return refusal('E_NODE_CONTROL', {
@@ -150,12 +180,17 @@ export function changesMembers({ first, additions, removals = [] }: Placement): 
   return first !== undefined || additions.length + removals.length > 0;
 }
 
-/** Whether the plan leaves out a wanted member or data that the operator passed, or leaves a second cluster. */
-export function leavesWork({ postponed = [], hostStates = [], survivors, start }: NewMetaStore): boolean {
+/**
+ * Whether the plan leaves out a wanted member or data that the operator passed, or leaves a second cluster, or a
+ * member that would not survive a restart.
+ */
+export function leavesWork(made: NewMetaStore): boolean {
+  const { postponed = [], hostStates = [], survivors, start } = made;
   const isUnused = ({ isNotRestored, origin, engine }: PlannedRemains) =>
     isNotRestored || (start !== 'survivor' && origin === 'snapshot' && engine === undefined);
   return (
     postponed.length > 0 ||
+    listRestartFaults(made).length > 0 ||
     survivors.some(isUnused) ||
     hostStates.some(({ state, oldData }) => state === 'own cluster' && oldData === undefined)
   );

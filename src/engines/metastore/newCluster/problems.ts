@@ -2,6 +2,7 @@ import { shellText } from '../../../core/commandLine.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import type { MissingInput } from '../../../core/missingInput.ts';
 import { inflect, listOf, plural } from '../../../core/text.ts';
+import type { MemberHost } from '../admin.ts';
 import type { NewMetaStore, PlannedHost } from './schema.ts';
 
 /** The sentences with which a plan explains the states of the hosts. */
@@ -16,10 +17,27 @@ export function describeHostProblems(made: NewMetaStore): string[] {
     ),
     ...hostStates.map((host) => describeRisk(made, host)),
     ...hostStates.map((host) => describeUnchanged(made, host)),
+    ...listRestartFaults(made),
     ...describeUnconfigured(made),
     ...survivors.filter(({ isNotRestored }) => isNotRestored).map((one) => describeNotRestored(made, one)),
     postponed.length > 0 && describePostponed(postponed),
   );
+}
+
+/**
+ * The faults that an inspection has found on the hosts of serving members. A member that is replaced needs no such
+ * warning, because its service is enabled, and a host with an obstacle is not used.
+ */
+export function listRestartFaults(made: NewMetaStore): string[] {
+  return listKeptHosts(made).flatMap(({ name, state, obstacle, service, isEnabled }) => {
+    if (state === 'blocked')
+      return `Correct ${name} before it restarts, because it may not rejoin (${obstacle}).`;
+    return isEnabled === false ? `Enable ${service} of ${name}, which would not start after a reboot.` : [];
+  });
+}
+
+export function listKeptHosts({ hosts = [], serving }: NewMetaStore): MemberHost[] {
+  return hosts.filter((host) => serving.some(({ name }) => name === host.name));
 }
 
 function describeNotRestored(

@@ -77,6 +77,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
     ...additions.slice(0, count),
   ];
   const replacing = summarizeReplacing(planned);
+  const hasUnlistedVoters = planned.unread?.some(({ isVoter }) => isVoter) === true;
   const fillInPlace = async (context: Context): Promise<void> => {
     const registers = context.admin.registers(context.made.serving);
     const value = await filling.run(context, registers).finally(() => registers.close());
@@ -129,6 +130,7 @@ export function newEtcdSteps<Registers extends Closable, Context extends NewClus
               runId: context.journal.runId,
               clusterId: isolated.value.clusterId,
               through: servingWith(context, index),
+              mayLackQuorum: hasUnlistedVoters && index < additions.length - 1,
               expected: listExpectations(context.made),
             };
             const result = await context.admin.add(member, to);

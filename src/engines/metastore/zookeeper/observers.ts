@@ -14,16 +14,29 @@ export interface Observer {
   readonly host: string;
 }
 
-const OBSERVER = /^[ \t]*server\.(\d+)[ \t]*=[ \t]*\[?([^|;\]\s]+?)\]?:\d+:\d+\S*:observer\b/gm;
+const SERVER = /^[ \t]*server\.(\d+)[ \t]*=[ \t]*\[?([^|;\]\s]+?)\]?:\d+:\d+(\S*)/gm;
 
 /** Finds the observers in the text of a `zoo.cfg`, and in the dynamic configuration that it names. */
 export async function readObservers(config: string, read: ReadFile): Promise<Observer[]> {
+  return (await readServers(config, read)).observers;
+}
+
+export async function readServers(
+  config: string,
+  read: ReadFile,
+): Promise<{ observers: Observer[]; voters: Voter[] }> {
   const [, dynamicFile] = /^[ \t]*dynamicConfigFile[ \t]*=[ \t]*(.*\S)/m.exec(config) ?? [];
   const dynamic = dynamicFile === undefined ? undefined : await read(dynamicFile);
-  return [...(dynamic ?? config).matchAll(OBSERVER)].map(([, myid, host = '']) => ({
-    myid: Number(myid),
-    host,
+  const lines = [...(dynamic ?? config).matchAll(SERVER)].map(([, myid, host = '', rest = '']) => ({
+    server: { myid: Number(myid), host },
+    isObserver: /:observer\b/.test(rest),
   }));
+  return {
+    observers: lines.flatMap(({ server, isObserver }) => (isObserver ? server : [])),
+    voters: lines.flatMap(({ server, isObserver }) =>
+      isObserver ? [] : { name: `server.${server.myid}`, address: server.host },
+    ),
+  };
 }
 
 export function readLocalFile(path: string): Promise<string | undefined> {

@@ -7,7 +7,7 @@ import type { Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
 import type { DataFile, MemberLayout, MemberProduct, NewData, ReadFile } from '../hosts/product.ts';
 import { nameFallback, parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
-import { readObservers } from './observers.ts';
+import { readServers } from './observers.ts';
 
 /** The default of the Debian package. */
 const USUAL_CONFIG_FILE = '/etc/zookeeper/conf/zoo.cfg';
@@ -108,10 +108,11 @@ async function readLayout(
   const myid = stored ?? expected;
   if (myid === undefined && member.hasPeers)
     throw obstacle(member, "it has no myid file; set the member's `myid`");
-  const observers = await readObservers(text, (file) => readFile(posix.resolve(cwd, file)));
+  const { observers, voters } = await readServers(text, (file) => readFile(posix.resolve(cwd, file)));
   return {
     dataDir,
     ...(observers.length > 0 && { observers }),
+    ...(voters.length > 0 && { voters }),
     ...omitUndefined({ logDir: logDir === dataDir ? undefined : logDir || undefined, user, myid }),
   };
 }

@@ -295,7 +295,7 @@ export class ZooKeeperAdmin implements MetaStoreAdmin {
       const moved = await this.#control.replace(this.#configOf(name), run, majorityServes);
       if (name === member.name) movedTo = moved;
     }
-    if (isMajority(replaced.length, this.members.length)) {
+    if (isMajority(replaced.length, this.members.length) && to.mayLackQuorum !== true) {
       await Promise.all(replaced.map((one) => this.#untilServing(one, to.clusterId)));
       await markOpened(run);
     }

@@ -110,6 +110,22 @@ describe.runIf(process.platform === 'linux')('a pasted line', () => {
     expect(await paste('etcd')).toEqual(error && expect.stringContaining(error));
   });
 
+  test.each([
+    ['ETCD_FORCE_NEW_CLUSTER="true"', '', true],
+    ['', '--force-new-cluster', true],
+    ['', '-force-new-cluster --name m1', true],
+    ['DAEMON_ARGS=--config-file @/etcd.yml', '', true],
+    ['# ETCD_FORCE_NEW_CLUSTER=true', '', false],
+    ['ETCD_FORCE_NEW_CLUSTER=true\nETCD_FORCE_NEW_CLUSTER=false', '', false],
+    ['', '--force-new-cluster=false', false],
+  ])('looks for `force-new-cluster` in the variables %j and flags %j', async (variables, flags, isSet) => {
+    await put('defaults', `${variables}\n`);
+    await put('etcd.yml', 'force-new-cluster: true\n');
+    const command = `ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd ${flags} ; ignore_errors=no }`;
+    await put('unit', `${command}\nEnvironmentFiles=@/defaults (ignore_errors=yes)\n`);
+    expect(await paste('etcd')).toEqual(isSet ? expect.stringContaining('remove force-new-cluster') : '');
+  });
+
   test('refuses a ZooKeeper that has another configuration file, or would run alone', async () => {
     await put('zoo.cfg', 'dataDir=@/data\n');
     expect(await paste('zookeeper')).toContain('no server.N lines');

@@ -8,6 +8,7 @@ import {
   listHostRisks,
   problemsOfMaking,
 } from '../../../../src/engines/metastore/newCluster/plan.ts';
+import { listTasks } from '../../../../src/engines/metastore/newCluster/tasks.ts';
 import { RejectedCopy } from '../../../../src/engines/metastore/privateProcess.ts';
 import { observeEtcd } from '../../../../src/engines/metastore/restateRemains.ts';
 import { nameClusters } from '../../../../src/log/metastore/etcd/clusterNames.ts';
@@ -17,6 +18,7 @@ type Data = { version: number; otherKeys: number; revision?: string };
 interface Machine {
   status?: Partial<MemberStatus>;
   host?: MemberHost['state'];
+  inspected?: Partial<MemberHost>;
   data?: Data | Error;
 }
 
@@ -46,13 +48,23 @@ const STARTED_WITHOUT_M1 = serves(ALL, BLANK, {
   listed: STARTED_EMPTY.status.listed.map((one) => ({ ...one, hasStarted: one.name !== 'm1' })),
 });
 
+function hasStartedEmpty({ status, data }: Machine): boolean {
+  return status?.listed?.length === ALL.length && (data as Data).version === 0;
+}
+
 function adminOf(machines: Machine[], snapshot?: Data) {
   const dataOf = (name: string) => (ALL.includes(name) ? machines[ALL.indexOf(name)].data : snapshot);
   const toRegisters = ({ version }: Data) => new Map(version === 0 ? [] : [['key', { version }]]);
-  const hosts = machines.map(({ host: state = 'ready', data }, index) => ({
+  const hosts = machines.map(({ host: state = 'ready', data, inspected }, index) => ({
     name: ALL[index],
     state,
-    ...(state === 'ready' && { hasData: data !== undefined }),
+    ...(state === 'ready' && { hasData: data !== undefined, quotaBytes: 1 }),
+    ...inspected,
+  }));
+  // etcd lists a member of `initial-cluster` as started only once it has joined.
+  const listedByEmpty = STARTED_EMPTY.status.listed.map((one, index) => ({
+    ...one,
+    hasStarted: machines[index].status?.state === 'serves',
   }));
   return {
     kind: 'etcd',
@@ -64,6 +76,7 @@ function adminOf(machines: Machine[], snapshot?: Data) {
         state: 'silent',
         peers: [],
         ...machines[index].status,
+        ...(hasStartedEmpty(machines[index]) && { listed: listedByEmpty }),
       })),
     inspectHosts: async () => hosts,
     checkRestore: async () => [],
@@ -103,6 +116,7 @@ async function plan(
       consents: listHostRisks(made).map(({ subject }) => subject),
       text: problemsOfMaking(made, []).join(' '),
       leavesWork: leavesWork(made),
+      tasks: listTasks(made),
     }
   );
 }
@@ -264,5 +278,41 @@ describe('endpoints with the same cluster id and member id', () => {
 
   test('are two addresses of one member otherwise', async () => {
     expect((await nameClusters(identities, () => listOf('a'))).size).toBe(0);
+  });
+});
+
+test('a plan is refused if a member that answers has no data in the directory that would be replaced', async () => {
+  const survivor: Machine = { status: { state: 'alone' }, data: OLD, inspected: { hasData: false } };
+  await expect(plan([survivor, {}, {}])).rejects.toMatchObject({
+    code: 'E_NODE_CONTROL',
+    message: expect.stringContaining('m1 keeps its data elsewhere'),
+  });
+});
+
+describe('the tasks after a recovery', () => {
+  const forced = serves(['m1'], OLD, { memberId: 'm1' });
+
+  test('are none if every host was inspected and has no fault', async () => {
+    expect(await plan([forced, {}, {}])).toMatchObject({ tasks: [], leavesWork: false });
+    expect(await plan([{ data: OLD }, {}, {}])).toMatchObject({ tasks: [], leavesWork: false });
+  });
+
+  test.each([
+    [{ state: 'blocked', obstacle: 'its settings include `force-new-cluster`' }, /m1.*include `force/, true],
+    [{ isEnabled: false, service: 'the unit etcd' }, /Enable the unit etcd of m1/, true],
+    [{ state: 'unchecked', quotaBytes: undefined }, /m1.*`force-new-cluster`/, false],
+    [{ quotaBytes: undefined }, /m1.*`force-new-cluster`/, false],
+    [{ restartPolicy: 'no' }, /m1.*restart policy/, false],
+  ] as const)('name a member that is kept on a host with %j', async (inspected, task, leavesWork) => {
+    expect(await plan([{ ...forced, inspected: inspected as never }, {}, {}])).toMatchObject({
+      start: 'running',
+      tasks: [expect.stringMatching(task)],
+      leavesWork,
+    });
+  });
+
+  test('name the hosts that could form a second cluster', async () => {
+    const { tasks } = await plan([{ data: OLD }, { host: 'down' }, { host: 'down' }]);
+    expect(tasks).toEqual([expect.stringMatching(/Keep m2 and m3 stopped.*initial-cluster/)]);
   });
 });

@@ -95,7 +95,14 @@ describe('the settings of ZooKeeper', () => {
 
   test('give a new disk the id of its server line', async () => {
     const layout = await read({ '/z.cfg': `dataDir = /d \r\n#dataLogDir=/no\n${SERVERS}` });
-    expect(layout).toEqual({ dataDir: '/d', myid: 2 });
+    expect(layout).toEqual({
+      dataDir: '/d',
+      myid: 2,
+      voters: [
+        { name: 'server.1', address: 'a' },
+        { name: 'server.2', address: 'b' },
+      ],
+    });
   });
 
   test("are refused with another member's id, or without an ensemble", async () => {
