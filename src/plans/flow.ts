@@ -55,7 +55,7 @@ export interface ApplyResult {
   readonly text: string;
   /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
-  /** What the operator must still change, as full sentences. */
+  /** The changes that the operator must still make, as full sentences. */
   readonly tasks?: readonly string[];
   readonly exit: ExitCode;
 }

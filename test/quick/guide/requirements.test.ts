@@ -57,6 +57,23 @@ describe('consents', () => {
     expect(cluster.said).toMatch(/Service is back\.[\s\S]*Read everything back/);
   });
 
+  it('stops before it asks for a consent if the apply would be refused anyway', async () => {
+    const cluster = new ScriptedHands(seen(['METASTORE_UNREACHABLE'], { kind: 'etcd' }));
+    const rebuild = { kind: 'rebuild-metastore', consent: NO_CONSENT, logs: [] };
+    cluster.plans.push({ kind: 'force-new-cluster', rebuild, ...needing('--old-metastore-destroyed') });
+    cluster.person = (message) => {
+      expect(message).not.toContain('to accept');
+      return { kind: 'answer', value: 'gone' };
+    };
+    const scripted = cluster.runner();
+    const refusal = { code: 'E_SERVER_ALIVE', message: 'm1 still serves.', hint: 'Stop m1.' } as const;
+    const runner = { ...scripted, plan: async (command) => ({ ...(await scripted.plan(command)), refusal }) };
+    await expect(walked({ playbook: majorityLost, runner, events: [] })).rejects.toMatchObject({
+      code: 'E_SERVER_ALIVE',
+    });
+    expect(cluster.applied).toEqual([]);
+  });
+
   it('postpones the consents of a log that is left out', () => {
     const needs = ['--accept-loss 2', '--old-metastore-destroyed'];
     const rebuild = { consent: NO_CONSENT, logs: [{ logId: '2', decision: 'left out', needs }] };

@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { Options } from '../../../src/cli/options.ts';
 import { rebuildMetastoreCommand } from '../../../src/commands/rebuild-metastore/command.ts';
 import { reconfigureCommand } from '../../../src/commands/reconfigure/command.ts';
+import { assertLastLost } from '../../../src/commands/restore/native/log/plan.ts';
 import { retireCommand } from '../../../src/commands/retire/command.ts';
 import { sealCommand } from '../../../src/commands/seal/command.ts';
 import { openPlanTarget } from '../../../src/commands/shared/planTarget.ts';
@@ -100,6 +101,13 @@ describe.each([
     const { document, next } = await run(open(), command, args, consents);
     expect(document.refusal).toBeUndefined();
     expect(next).toContain('--apply');
+  });
+});
+
+it('refuses to restore the last loglet of a log while other servers reach its members', async () => {
+  const plan = { logId: LOG, segments: [{ place: 'last' }] } as never;
+  await expect(assertLastLost(cutOffFrom('s2', 's3'), plan)).rejects.toMatchObject({
+    code: 'E_SERVER_ALIVE',
   });
 });
 

@@ -52,10 +52,11 @@ import { assertServersLost } from './lostServers.ts';
 import { outOfDate, refuseUnlessApplicable } from './refusals.ts';
 import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
 
-export interface ApplyInput extends RebuildInput, Applying<RebuildPlan> {
-  /** The store that `into` replaces. The default is the configured one. */
-  readonly replaced?: MetaStore;
-}
+export type ApplyInput = RebuildInput &
+  Applying<RebuildPlan> & {
+    /** The store that `into` replaces. The default is the configured one. */
+    readonly replaced?: MetaStore;
+  };
 
 /**
  * Applies a reviewed plan (protocol §5). The order matters:

@@ -3,7 +3,7 @@ import { describeUnlistedLeft } from '../unlistedMembers.ts';
 import { listKeptHosts, listRestartFaults } from './problems.ts';
 import type { NewMetaStore } from './schema.ts';
 
-/** What the operator must still change, so that a restart of a service or a host does not undo the recovery. */
+/** Lists the changes that the operator must still make, so that a restart of a service or a host does not undo the recovery. */
 export function listTasks(made: NewMetaStore): string[] {
   return listOf(
     ...listRestartFaults(made),
@@ -46,7 +46,7 @@ function describeLeftOut({ engine, hostStates = [] }: NewMetaStore): string | un
     .map(({ name }) => name);
   if (engine === 'zookeeper' || names.length === 0) return undefined;
   return (
-    `Keep ${listed(names)} stopped, also after a reboot, until \`vlog-dr force-new-cluster\` adds ${inflect(names.length, 'it', 'them')}. ` +
+    `Keep ${listed(names)} stopped and disabled until \`vlog-dr force-new-cluster\` adds ${inflect(names.length, 'it', 'them')}. ` +
     'A member that starts from its old data or its `initial-cluster` setting belongs to another cluster, which clients could reach.'
   );
 }
