@@ -7,6 +7,14 @@ import { CliSandbox } from '../cli.ts';
 import { Operator, oneLine } from '../site/operator.ts';
 import { TmuxTerminal } from '../tmux.ts';
 import { copyByHand, pasteBlock, run, runAndPaste } from './disaster.ts';
+import {
+  beginRecovery,
+  changeMembers,
+  isBegunByHand,
+  restartAsConfigured,
+  restoreServerLines,
+  setForceNewCluster,
+} from './habits.ts';
 import { type Host, until } from './host.ts';
 import { causeIncident, type Incident, isIntact, kill } from './incident.ts';
 import { Lab } from './lab.ts';
@@ -35,11 +43,22 @@ export async function checkIncident(incident: Incident): Promise<void> {
   onTestFinished(() => application.stop());
   await site.must('drill', 'shadow', '--rehearse-metastore');
   if (incident.hasSnapshot) await etcdctl(site.members.access(main), 'snapshot', 'save', site.snapshot);
+  const { habit } = incident;
+  const unlisted = habit === undefined || isBegunByHand(habit) ? undefined : await site.addUnlisted();
   await application.advance();
+  if (habit === 'restored a snapshot')
+    await etcdctl(site.members.access(main), 'snapshot', 'save', site.snapshot);
 
+  await unlisted?.crash();
   await causeIncident(site.members, incident);
+  if (isBegunByHand(habit)) {
+    await kill(main, incident.site);
+    await beginRecovery(site.members, main, habit, site.snapshot);
+  }
   await site.configure(incident.control);
   const shown = oneLine(await (incident.isGuided ? site.guide() : site.force()));
+  if (unlisted !== undefined) expect(shown).toContain(`--set-aside ${site.unlistedName}`);
+  await site.doTasks(shown);
   await site.must('reconfigure', '1', '--apply', '--yes');
   if (incident.fates.includes('is gone')) await site.growLater();
 
@@ -72,6 +91,7 @@ class DrawnSite {
   members: Members;
   readonly #incident: Incident;
   readonly #certificate: Certificate;
+  readonly #doneChores = new Set<string>();
 
   private constructor(
     incident: Incident,
@@ -133,6 +153,40 @@ class DrawnSite {
     );
   }
 
+  get unlistedName(): string {
+    return this.#incident.product === 'etcd' ? 'member.extra' : 'server.4';
+  }
+
+  /** Adds a member that the configuration never lists, possibly in place of another. */
+  async addUnlisted(): Promise<Host> {
+    const { product, site, habit, main } = this.#incident;
+    const [added] = await this.lab.add('extra');
+    const staying = this.members.hosts.filter(
+      (_, index) => habit === 'added a member' || index !== (main + 1) % 3,
+    );
+    const after = (product === 'etcd' ? etcdMembers : zooKeeperMembers)(
+      [...staying, added],
+      site,
+      this.#certificate,
+    );
+    await changeMembers(product, this.members, after);
+    return added;
+  }
+
+  /** Changes the settings that the result has asked for, and no others. */
+  async doTasks(shown: string): Promise<void> {
+    const { members } = this;
+    const { main, fates } = this.#incident;
+    const tasks = shown.split('Still to do:').slice(1).join();
+    if (/(Correct|settings of) m\d.*`force-new-cluster`/.test(tasks))
+      await setForceNewCluster(members, members.hosts[main], false);
+    if (tasks.includes('correct the `server.N` lines'))
+      await restartAsConfigured(
+        members,
+        members.hosts.filter((_, index) => fates[index] !== 'is gone'),
+      );
+  }
+
   async untilServing(): Promise<void> {
     for (const host of this.members.hosts)
       await until(`${host.name} to serve`, () => this.members.serves(host));
@@ -146,12 +200,20 @@ class DrawnSite {
 
   /** Recovers with the command, and returns what it has shown. */
   async force(): Promise<string> {
-    const { hasSnapshot, fates } = this.#incident;
+    const { hasSnapshot, fates, habit, control } = this.#incident;
     const command = ['force-new-cluster', '--json', ...(hasSnapshot ? ['--snapshot', this.snapshot] : [])];
-    const plan = async () => {
-      const { code, stdout } = await run(this, command);
+    const plan = async (consents: string[] = []) => {
+      const { code, stdout } = await run(this, [...command, ...consents]);
+      const planned = JSON.parse(stdout);
+      const refusal = planned.refusal ?? planned.error;
+      if (
+        refusal &&
+        consents.length === 0 &&
+        (await this.#endStandalone(`${refusal.message} ${refusal.hint}`))
+      )
+        return await plan();
       expect([0, 3], stdout).toContain(code);
-      return JSON.parse(stdout);
+      return planned;
     };
     let planned = await plan();
     if (planned.inputs?.some(({ flag }) => flag === '--data-dir') && fates.some(isIntact)) {
@@ -161,13 +223,36 @@ class DrawnSite {
     const needs: string[] = planned.needs;
     for (const flag of needs)
       expect(flag.slice(2), planned.problems.join(' ')).toMatch(this.#justifiedConsents());
-    const args = [...command, ...needs.flatMap((flag) => flag.split(' ')), '--apply', '--yes'];
+    const consents = needs.flatMap((flag) => flag.split(' '));
+    if (consents.length > 0) planned = await plan(consents);
+    // Nothing changes from here on, so the apply must not be refused.
+    expect(planned.decision, JSON.stringify(planned.refusal ?? planned.problems)).toBe('apply');
+    const args = [...command, ...consents, '--apply', '--yes'];
     const { code, stdout, stderr } = await runAndPaste(this, this.members.hosts, args, (host, block) =>
       this.#paste(host, block),
     );
     onTestFailed(() => console.log(stderr));
-    expect(code, stdout).toBe(fates.includes('is gone') ? 3 : 0);
-    return stderr;
+    const hasKnownFault = habit === 'forced a new cluster' && control === 'driver';
+    expect(code, stdout).toBe(fates.includes('is gone') || hasKnownFault ? 3 : 0);
+    const { tasks = [] } = JSON.parse(stdout);
+    return [stderr, ...tasks.map((task: string) => `Still to do: ${task}`)].join('\n');
+  }
+
+  /** Does what a refusal says about a standalone ZooKeeper server. Returns whether that was anything new. */
+  async #endStandalone(refusal: string): Promise<boolean> {
+    const { habit, main, site } = this.#incident;
+    const host = this.members.hosts[main];
+    const chores = [
+      [/no `?server\.N`? lines/, () => restoreServerLines(this.members, host)],
+      [new RegExp(`stop ${host.name}`), () => kill(host, site)],
+    ] as const;
+    const due = chores.filter(([request]) => request.test(refusal) && !this.#doneChores.has(request.source));
+    if (habit !== 'started a standalone server' || due.length === 0) return false;
+    for (const [request, work] of due) {
+      this.#doneChores.add(request.source);
+      await work();
+    }
+    return true;
   }
 
   /** Recovers with `guide` in a terminal, and returns its screens. */
@@ -213,14 +298,18 @@ class DrawnSite {
   }
 
   #justifiedConsents(): RegExp {
-    const { product, control, fates } = this.#incident;
+    const { product, control, fates, habit } = this.#incident;
     // From outside, an empty ZooKeeper server without a quorum looks like a survivor.
     const isOpaque = product === 'zookeeper' && control === 'printed';
     const unread = this.members.hosts.filter(
       (_, index) => fates[index] === 'is damaged' || (isOpaque && fates[index] === 'starts empty'),
     );
+    const names = [
+      ...unread.map(({ name }) => name),
+      ...(habit && !isBegunByHand(habit) ? [this.unlistedName] : []),
+    ];
     return new RegExp(
-      `^(${['old-metastore-destroyed', ...unread.map(({ name }) => `set-aside ${name}`)].join('|')})$`,
+      `^(${['old-metastore-destroyed', ...names.map((name) => `set-aside ${name}`)].join('|')})$`,
     );
   }
 
@@ -235,7 +324,9 @@ class DrawnSite {
     const { fates, main } = this.#incident;
     const index = this.members.hosts.indexOf(host);
     const hasUnseenData = index !== main && ['is stopped', 'is damaged'].includes(fates[index]);
-    await pasteBlock(host, block).catch((error: Error) => {
+    await pasteBlock(host, block).catch(async (error: Error) => {
+      // The message quotes the commands before their output.
+      if (await this.#endStandalone(error.message.split(block).at(-1))) return await this.#paste(host, block);
       const [consent] = /export SET_ASIDE=\w+(?= and paste)/.exec(error.message) ?? [];
       if (consent === undefined || !hasUnseenData) throw error;
       return pasteBlock(host, `${consent}\n${block}`);

@@ -1,5 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import type { SeededRandom } from '../seededRandom.ts';
+import { drawHabit, type Habit, isBegunByHand } from './habits.ts';
 import { type Host, until } from './host.ts';
 import { drawSite, type Members, type Site, setUpHost, zooConfigFile } from './members.ts';
 import type { Product } from './nativeCluster.ts';
@@ -20,6 +21,7 @@ export interface Incident {
   readonly hasSnapshot: boolean;
   readonly control: 'driver' | 'printed';
   readonly isGuided: boolean;
+  readonly habit?: Habit;
 }
 
 export function isIntact(fate: Fate): boolean {
@@ -27,6 +29,28 @@ export function isIntact(fate: Fate): boolean {
 }
 
 export function drawIncident(product: Product, seed: number, random: SeededRandom): Incident {
+  const incident = drawWithoutHabit(product, seed, random);
+  const habit = drawHabit(product, seed);
+  if (habit === undefined) return incident;
+  const { main, fates, isGuided } = incident;
+  // A replaced ZooKeeper server could not join the others, whose settings no longer list it.
+  const isGone = habit === 'replaced a member' && product === 'zookeeper';
+  const adapt = (fate: Fate, index: number): Fate => {
+    if (index === main) return isIntact(fate) ? fate : 'runs';
+    if (habit === 'replaced a member') return isGone && index === (main + 1) % 3 ? 'is gone' : 'is bare';
+    return fate === 'is stopped' ? fate : 'is bare';
+  };
+  return {
+    ...incident,
+    habit,
+    fates: fates.map(adapt),
+    hasSnapshot: false,
+    control: isGone ? 'driver' : incident.control,
+    isGuided: isGuided && !isBegunByHand(habit),
+  };
+}
+
+function drawWithoutHabit(product: Product, seed: number, random: SeededRandom): Incident {
   const pick = <T>(...choices: T[]): T => choices[random.below(choices.length)];
   const isEtcd = product === 'etcd';
   const site: Site = {

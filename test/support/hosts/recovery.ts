@@ -18,7 +18,14 @@ export function chooseSeeds(...usual: number[]): number[] {
   return parseSeeds(process.env.HOST_SEEDS) ?? usual;
 }
 
-export const withDriver: Recover = (cluster) => run(cluster, FORCE);
+/** A sweep of seeds also checks that a plan whose decision is `apply` is not refused later. That takes a second process. */
+export const withDriver: Recover = async (cluster) => {
+  if (!process.env.HOST_SEEDS) return await run(cluster, FORCE);
+  const file = join(cluster.lab.dir, 'plan.json');
+  const { stdout } = await run(cluster, [...FORCE.filter((word) => word !== '--apply'), '--plan-out', file]);
+  expect(JSON.parse(stdout), stdout).toMatchObject({ decision: 'apply' });
+  return await run(cluster, ['apply', file, '--yes', '--json']);
+};
 
 export const withPastedCommands: Recover = async (cluster, survivor) => {
   await cluster.configure('printed');

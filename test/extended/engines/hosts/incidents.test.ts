@@ -9,8 +9,8 @@ describeWith(['hosts', 'etcd', 'zookeeper', 'tmux'], 'a site whose rehearsal has
   describe.each(['etcd', 'zookeeper'] as const)('%s', (product) => {
     for (const seed of chooseSeeds(1, 2)) {
       const incident = drawIncident(product, seed, new SeededRandom(seed));
-      const { fates, control, isGuided } = incident;
-      test(`seed ${seed}: ${fates.join(', ')}; ${control}, ${isGuided ? 'guide' : 'command'}`, () =>
+      const { fates, control, isGuided, habit = 'no habit' } = incident;
+      test(`seed ${seed}: ${fates.join(', ')}; ${habit}; ${control}, ${isGuided ? 'guide' : 'command'}`, () =>
         checkIncident(incident));
     }
   });
