@@ -3,7 +3,7 @@ import { type Host, until } from './host.ts';
 import { etcdctl, type Members, zooConfigFile } from './members.ts';
 import type { Product } from './nativeCluster.ts';
 
-/** What an operator has done by hand, without changing vlog-dr's configuration. */
+/** A change that an operator has made by hand, without updating vlog-dr's configuration. */
 export type Habit = 'added a member' | 'replaced a member' | (typeof BEGUN)[number];
 
 const BEGUN = ['forced a new cluster', 'restored a snapshot', 'started a standalone server'] as const;
