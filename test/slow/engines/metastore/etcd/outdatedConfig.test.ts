@@ -48,7 +48,7 @@ describeWith(['etcd', 'etcdctl'], 'a configuration that is out of date', () => {
     const apply = ['force-new-cluster', '--apply', '--yes', '--old-metastore-destroyed'];
     await sandbox.must(4, ...apply);
     const { stdout } = await sandbox.must(0, ...apply, '--set-aside', 'member.m2,member.m3');
-    expect(stdout).toContain('Still to do: stop and disable m2 and m3');
+    expect(stdout).toContain('Still to do: Stop and disable m2 and m3');
     expect(stdout).toContain("Copies of the MetaStore's data are kept in");
   });
 
