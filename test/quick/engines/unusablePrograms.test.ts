@@ -38,6 +38,7 @@ test.each([
   vi.spyOn(RecordArchive.prototype, 'isEmpty').mockResolvedValue(false);
   const connection = {
     engine: 'restate',
+    name: 'lab',
     config: { metaStore: { kind: 'builtin' }, nodes: [] },
     cluster: standingCluster({ held: {}, tail: 1n }),
     backups: { repository: new MemoryRepository(), list: async () => [] },

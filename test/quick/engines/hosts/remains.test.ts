@@ -48,10 +48,6 @@ const STARTED_WITHOUT_M1 = serves(ALL, BLANK, {
   listed: STARTED_EMPTY.status.listed.map((one) => ({ ...one, hasStarted: one.name !== 'm1' })),
 });
 
-function hasStartedEmpty({ status, data }: Machine): boolean {
-  return status?.listed?.length === ALL.length && (data as Data).version === 0;
-}
-
 function adminOf(machines: Machine[], snapshot?: Data) {
   const dataOf = (name: string) => (ALL.includes(name) ? machines[ALL.indexOf(name)].data : snapshot);
   const toRegisters = ({ version }: Data) => new Map(version === 0 ? [] : [['key', { version }]]);
@@ -60,11 +56,6 @@ function adminOf(machines: Machine[], snapshot?: Data) {
     state,
     ...(state === 'ready' && { hasData: data !== undefined, quotaBytes: 1 }),
     ...inspected,
-  }));
-  // etcd lists a member of `initial-cluster` as started only once it has joined.
-  const listedByEmpty = STARTED_EMPTY.status.listed.map((one, index) => ({
-    ...one,
-    hasStarted: machines[index].status?.state === 'serves',
   }));
   return {
     kind: 'etcd',
@@ -76,7 +67,6 @@ function adminOf(machines: Machine[], snapshot?: Data) {
         state: 'silent',
         peers: [],
         ...machines[index].status,
-        ...(hasStartedEmpty(machines[index]) && { listed: listedByEmpty }),
       })),
     inspectHosts: async () => hosts,
     checkRestore: async () => [],
