@@ -20,7 +20,7 @@ import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
 import { prepareDataBackup, preparePointBackup } from '../../../src/engines/native/backup/repairData.ts';
-import type { BackedUpCluster, Cluster } from '../../../src/engines/native/cluster.ts';
+import { type BackedUpCluster, type Cluster, requireRegister } from '../../../src/engines/native/cluster.ts';
 import { observeCluster } from '../../../src/engines/native/observe/clusterState.ts';
 import { observe } from '../../../src/engines/native/observe/observe.ts';
 import { assertCurrent } from '../../../src/engines/native/registers/currentRegister.ts';
@@ -106,13 +106,20 @@ export async function restoreTo(site: Site, wanted: string, options = {}, proces
   return { ...plan, exit };
 }
 
-/** Returns the positions that the command reports as restored. */
+/** Returns the positions that the command reports as readable. A complete restore makes that claim for the whole log. */
 export async function restoreLog(cluster: BackedUpCluster, logId: LogId, acceptsLoss: boolean) {
   const { archive } = cluster;
   const plan = await observeAndPlan({ cluster, archive }, logId, new Set(acceptsLoss ? [logId] : []));
   if (plan.decision === 'apply') await applyRestore({ ...toRun(cluster), archive, plan });
   for (const problem of plan.problems) cluster.reporter.warn(problem);
-  return plan.decision === 'apply' ? plan.segments.flatMap(({ held }) => held) : [];
+  if (plan.decision !== 'apply') return [];
+  const restored = plan.segments.flatMap(({ held }) => held);
+  if (plan.verdict !== 'whole') return restored;
+  const { trimPoint, segments } = await requireRegister(cluster, logId);
+  return [
+    ...restored,
+    ...segments.flatMap(({ end }) => (end > trimPoint ? { from: end - 1n, to: end } : [])),
+  ];
 }
 
 /** Runs `rebuild-metastore --apply` without any consent, and returns whether it had a log to install. */

@@ -1,9 +1,12 @@
 import { expect, test } from 'vitest';
 import { assess } from '../../../../src/commands/assess/native.ts';
 import { applyRestore } from '../../../../src/commands/restore/native/log/apply.ts';
-import { observeAndPlan } from '../../../../src/commands/restore/native/log/plan.ts';
+import { observeAndPlan, restoreKind } from '../../../../src/commands/restore/native/log/plan.ts';
+import { applySeal } from '../../../../src/commands/seal/native/apply.ts';
+import { planSeal } from '../../../../src/commands/seal/native/plan.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
+import { observeSeal } from '../../../../src/engines/native/registers/seal.ts';
 import { repositoryIdentity } from '../../../../src/repository/identity.ts';
 import { readLinks } from '../../../../src/repository/native/lineage/graph.ts';
 import { findDamagedLeftovers } from '../../../../src/repository/native/moments/periods.ts';
@@ -56,6 +59,30 @@ test('the restore of one log uploads an object that only a copy still has', asyn
   expect(await restoreLog(site)).toBe('abcdefg');
   await deleteKeys(site, new RegExp(copy.configured));
   expect((await texts(site.log())).join('')).toBe('abcdefg');
+});
+
+test('the restore of one log is not complete if a whole segment is in no backup', async () => {
+  const site = await RestoredSite.start();
+  for (const entry of ['a', 'b']) {
+    await site.archive(entry);
+    await site.compact();
+    await site.log().reconfigure({});
+  }
+  await site.archive('c');
+  await site.compact();
+  await deleteKeys(site, /\.(open|batch)$/);
+  await site.world.repository.delete((await site.listObjects())[0]);
+  site.killFollower();
+  const { cluster, archive } = site.open();
+  for (const id of site.world.servers.keys()) await replaceDisk(site.world, cluster, id);
+  const consent = { acceptLoss: new Set([LOG]), metaStoreDown: false };
+  const state = await observeSeal(cluster, { logId: LOG });
+  const seal = planSeal({ cluster: { id: cluster.clusterId, name: cluster.name }, state, consent });
+  await applySeal({ cluster, plan: seal, journal: newJournal(cluster).journal });
+  const plan = await observeAndPlan({ cluster, archive }, LOG, new Set([LOG]));
+  const { text, exit } = await restoreKind.apply(plan, { cluster, journal: newJournal(cluster).journal });
+  expect([plan.verdict, exit]).toEqual(['partial', 3]);
+  expect(text).toContain('none of the missing entries of segment 0');
 });
 
 test('the restore of one log gives a repository that has lost its identity a new one', async () => {

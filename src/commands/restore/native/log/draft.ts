@@ -30,9 +30,11 @@ export const restorePlanSchema = z.strictObject({
   generation: generationSchema,
   /** The id is null if the repository has lost it. The restore then assigns a new one. */
   repository: z.strictObject({ url: z.string(), repositoryId: z.string().nullable() }),
-  /** `whole`: all missing positions are restored. `partial`: the positions in `left` stay missing. */
+  /** `whole`: all missing positions are restored. `partial`: the positions in `left` and `unrestored` stay missing. */
   verdict: z.enum(['whole', 'partial', 'nothing held']),
   segments: z.array(restoredSegmentSchema),
+  /** The segments that need a restore too, but that this plan leaves as they are. */
+  unrestored: z.array(restoredSegmentSchema).exactOptional(),
   /** Positions in `left` that the repository holds in loglets which the chain lacks, and the `--to` that restores them. */
   outsideChain: z
     .strictObject({
@@ -111,6 +113,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
   );
   // The ended segments are restored without waiting for a last one that cannot be restored yet.
   const deferred = !canGoOn && segments.find((one) => one.place === 'last' && isHelped(one));
+  const unrestored = segments.filter((one) => !helped.includes(one));
   const isRefused = problems.length > 0 || given.length < needs.length;
   return {
     schemaVersion: 1,
@@ -120,6 +123,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     problems: listOf(
       ...problems,
       ...(problems.length > 0 ? [] : losing.flatMap((one) => describeLoss(one, elsewhere))),
+      helped.length > 0 && describeUnrestored(logId, { unrestored, outsideChain }),
       outsideChain && describeOutsideChain(logId, outsideChain),
       ...segments.filter(({ damaged }) => damaged.length > 0).map(describeDamage),
       deferred &&
@@ -133,8 +137,10 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     version: chain.version,
     generation: chain.generation,
     repository,
-    verdict: helped.length === 0 ? 'nothing held' : losing.length > 0 ? 'partial' : 'whole',
+    verdict:
+      helped.length === 0 ? 'nothing held' : losing.length + unrestored.length > 0 ? 'partial' : 'whole',
     segments: problems.length > 0 ? segments : helped,
+    ...(problems.length === 0 && unrestored.length > 0 && { unrestored }),
     ...(outsideChain && { outsideChain }),
   };
 }
@@ -172,6 +178,18 @@ function chooseEnd(chain: Chain, { segment, held, reached }: SegmentInNeed): Pos
 
 export function isHelped({ missing, held }: RestoredSegment): boolean {
   return missing.some((gap) => within(gap, held).length > 0);
+}
+
+/** Describes the segments that stay missing because the repository has nothing for them. */
+export function describeUnrestored(
+  logId: LogId,
+  plan: {
+    readonly unrestored?: readonly RestoredSegment[];
+    readonly outsideChain?: HeldOutsideChain | undefined;
+  },
+): string | undefined {
+  const unheld = plan.unrestored?.filter((one) => !isHelped(one)) ?? [];
+  return unheld.length === 0 ? undefined : nothingHeld(logId, unheld, plan.outsideChain?.positions ?? []);
 }
 
 function nothingHeld(logId: LogId, segments: readonly RestoredSegment[], elsewhere: readonly Span[]): string {

@@ -38,6 +38,7 @@ import type { NativePlanKind } from '../../../shared/planTarget.ts';
 import { applyRestore, restoreSteps } from './apply.ts';
 import {
   describeOutsideChain,
+  describeUnrestored,
   draftRestore,
   isHelped,
   listLeft,
@@ -48,8 +49,8 @@ import {
 const planRestore = planner(draftRestore, restoreSteps);
 
 export const restoreKind: NativePlanKind<RestorePlan> = {
-  recap: ({ verdict, segments, outsideChain }) => {
-    const left = segments.flatMap((segment) => segment.left);
+  recap: ({ verdict, segments, unrestored = [], outsideChain }) => {
+    const left = [...segments.flatMap((one) => one.left), ...unrestored.flatMap((one) => one.missing)];
     const last = segments.find(({ place }) => place === 'last');
     return listOf(
       `Verdict: ${outsideChain ? OUTSIDE_CHAIN : VERDICTS[verdict]}`,
@@ -80,6 +81,7 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
         `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ` +
           `${plan.repository.url}, since version ${done.version}.`,
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
+        describeUnrestored(plan.logId, plan),
         plan.outsideChain && describeOutsideChain(plan.logId, plan.outsideChain),
         done.extended && 'The log continues in a new loglet.',
         'Keep the repository until a repair has copied these entries to the LogServers.',
@@ -136,8 +138,9 @@ function segmentText(segment: RestoredSegment): string[] {
   );
 }
 
-function describeVerdict({ verdict, segments, outsideChain }: RestorePlan): string {
+function describeVerdict({ verdict, segments, unrestored, outsideChain }: RestorePlan): string {
   if (outsideChain !== undefined) return OUTSIDE_CHAIN;
+  if (unrestored?.every(isHelped)) return 'PARTIAL: the last segment cannot be restored yet.';
   const isPostponed =
     verdict === 'nothing held' &&
     segments.some((segment) => (segment.place === 'ended' ? isHelped(segment) : segment.held.length > 0));
