@@ -64,7 +64,7 @@ interface Registered {
 
 /**
  * Returns the addresses of the `later` deployments if they have replaced all of the backup's. Releases can do that too,
- * so only the operator can tell whose they are.
+ * so only the operator knows whose they are.
  */
 export function listUnrelated(
   backedUp: readonly Registered[] = [],
