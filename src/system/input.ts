@@ -5,26 +5,57 @@ import { TextDecoder } from 'node:util';
 import { JsonGauge } from '../core/codec/json.ts';
 import { INPUT_LIMITS, OverLimit, tooLarge } from '../core/limits.ts';
 import { MIB } from '../core/quantities.ts';
+import { Semaphore } from './concurrency.ts';
 
 /**
  * The only reader of whole files and of whole replies. A mistyped path may name a database or a device, and a
  * wrong address may answer without end, so each function stops at a limit and throws `OverLimit`.
  */
 
-/** Collects a stream, and ends it at the limit. */
+interface Bounds {
+  readonly limit: number;
+  readonly subject: string;
+  /** Restarts the timeout that ends the stream if it stalls. */
+  readonly progress?: () => void;
+  /** The size that the stream is known to have, or 0. */
+  readonly knownBytes?: () => number;
+}
+
+/** Only one stream at a time may grow beyond this, because the limits of parallel streams would add up. */
+const SMALL_STREAM_BYTES = 2 * MIB;
+const largeStreams = new Semaphore(1);
+/** A stream that waits for its turn has not stalled, so it reports progress this often. */
+const WAITING_PROGRESS_MS = 100;
+
+/**
+ * Collects a stream, and ends it at the limit. Large streams of unknown size take turns, and back-pressure pauses
+ * the others. A stream without `progress` takes no turn, because it could stall and keep the turn forever.
+ */
 export async function collectChunks(
   chunks: AsyncIterable<unknown>,
-  { limit, subject, onChunk }: { readonly limit: number; readonly subject: string; onChunk?(): void },
+  { limit, subject, progress, knownBytes = () => 0 }: Bounds,
 ): Promise<Buffer[]> {
   const collected: Buffer[] = [];
   let bytes = 0;
-  for await (const chunk of chunks as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > limit) throw tooLarge(limit, subject);
-    collected.push(chunk);
-    onChunk?.();
+  let endTurn: (() => void) | undefined;
+  try {
+    for await (const chunk of chunks as AsyncIterable<Buffer>) {
+      bytes += chunk.length;
+      if (Math.max(bytes, knownBytes()) > limit) throw tooLarge(limit, subject);
+      collected.push(chunk);
+      if (progress && bytes > Math.max(SMALL_STREAM_BYTES, knownBytes()))
+        endTurn ??= await waitForTurn(progress);
+      progress?.();
+    }
+    return collected;
+  } finally {
+    endTurn?.();
   }
-  return collected;
+}
+
+function waitForTurn(progress: () => void): Promise<() => void> {
+  const timer = setInterval(progress, WAITING_PROGRESS_MS);
+  return largeStreams.enter(1).finally(() => clearInterval(timer));
 }
 
 export async function readReplyText(body: AsyncIterable<unknown>): Promise<string> {
@@ -35,9 +66,9 @@ export async function readReplyText(body: AsyncIterable<unknown>): Promise<strin
 /** Reads a reply of Kubernetes or an object store in place of its SDK, which would accept any size. */
 export async function readServiceReply(
   body: AsyncIterable<unknown>,
-  onChunk = (): void => {},
+  progress?: () => void,
 ): Promise<Buffer> {
-  const bounds = { limit: INPUT_LIMITS.serviceReplyBytes, subject: 'The reply', onChunk };
+  const bounds = { limit: INPUT_LIMITS.serviceReplyBytes, subject: 'The reply', ...(progress && { progress }) };
   return Buffer.concat(await collectChunks(body, bounds));
 }
 

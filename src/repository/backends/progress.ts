@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import { INPUT_LIMITS, OverLimit, tooLarge } from '../../core/limits.ts';
+import { INPUT_LIMITS, OverLimit } from '../../core/limits.ts';
 import { collectChunks } from '../../system/input.ts';
 import type { SizeLimit } from './sizeLimit.ts';
 
@@ -56,11 +56,8 @@ export function readChunks(
   declaredBytes: () => number,
 ): Promise<Buffer[]> {
   const [limit, subject] = [sizeLimit?.storedBytes ?? INPUT_LIMITS.objectBytes, 'The object'];
-  const onChunk = (): void => {
-    if (declaredBytes() > limit) throw tooLarge(limit, subject);
-    progress();
-  };
-  return collectChunks(body, { limit, subject, onChunk }).catch((error: unknown) => {
+  const knownBytes = (): number => declaredBytes() || (sizeLimit?.isStated ? limit : 0);
+  return collectChunks(body, { limit, subject, progress, knownBytes }).catch((error: unknown) => {
     throw error instanceof OverLimit && sizeLimit !== undefined ? sizeLimit.refuse() : error;
   });
 }

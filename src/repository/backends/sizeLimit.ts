@@ -6,6 +6,8 @@ import { keyOf } from '../signed/names.ts';
 /** The size above which a backend refuses an object without reading it. */
 export interface SizeLimit {
   readonly storedBytes: number;
+  /** Whether the limit follows from the size that the object's name states. */
+  readonly isStated: boolean;
   /** An object of that size is damaged, because no writer stores one under this name. */
   refuse(): PortError;
 }
@@ -44,7 +46,8 @@ export function findSizeLimit(name: string): SizeLimit {
         : `it is larger than the ${Number(stated)} bytes that its name states`;
     return new PortError('corrupt', { subject: `read ${key}`, message });
   };
-  return { storedBytes: Math.min(addOverhead(Number(stated ?? contentBytes)), objectBytes), refuse };
+  const storedBytes = Math.min(addOverhead(Number(stated ?? contentBytes)), objectBytes);
+  return { storedBytes, isStated: stated !== undefined, refuse };
 }
 
 /** Leaves ample room for a signature, for the header and the tags of `age`, and for data that does not deflate. */
