@@ -54,8 +54,12 @@ export const INPUT_LIMITS = {
   replyBytes: 384 * MIB,
   /** The replies to a batch of MetaStore calls hold up to 500 chains. Larger ones are read one at a time. */
   batchReplyBytes: 32 * MIB,
-  /** A reply of Kubernetes or an object store, except a download. A page of 5,000 Azure blobs has at most 10 MiB. */
+  /** A reply of Kubernetes, or the reply to an upload to Google Cloud Storage. */
   serviceReplyBytes: 32 * MIB,
+  /** A reply of S3 or Azure, except a download. A page of 5,000 Azure blobs has at most 10 MiB. */
+  xmlReplyBytes: 16 * MIB,
+  /** Elements and attributes together. This allows 50 for each blob of such a page, and S3 lists only 1,000 keys. */
+  xmlNodes: 250_000,
   /** A reply holds at least one whole batch of events, and a broker accepts requests of 100 MiB by default. */
   kafkaReplyBytes: 128 * MIB,
   /** A message of Restate's gRPC services. */

@@ -63,13 +63,33 @@ export async function readReplyText(body: AsyncIterable<unknown>): Promise<strin
   return Buffer.concat(chunks).toString();
 }
 
-/** Reads a reply of Kubernetes or an object store in place of its SDK, which would accept any size. */
-export async function readServiceReply(
-  body: AsyncIterable<unknown>,
-  progress?: () => void,
-): Promise<Buffer> {
-  const bounds = { limit: INPUT_LIMITS.serviceReplyBytes, subject: 'The reply', ...(progress && { progress }) };
+/** Reads a reply of Kubernetes or Google Cloud Storage in place of its SDK, which would accept any size. */
+export async function readServiceReply(body: AsyncIterable<unknown>): Promise<Buffer> {
+  const bounds = { limit: INPUT_LIMITS.serviceReplyBytes, subject: 'The reply' };
   return Buffer.concat(await collectChunks(body, bounds));
+}
+
+/** Reads a reply of S3 or Azure, and refuses it if the SDK's parser would build too many nodes. */
+export async function readXmlReply(body: AsyncIterable<unknown>, progress: () => void): Promise<Buffer> {
+  const { xmlReplyBytes: limit, xmlNodes } = INPUT_LIMITS;
+  const bytes = Buffer.concat(await collectChunks(body, { limit, subject: 'The reply', progress }));
+  if (countXmlNodes(bytes) <= xmlNodes) return bytes;
+  throw new OverLimit(
+    `The reply has more than ${xmlNodes.toLocaleString('en-US')} XML elements and attributes.`,
+  );
+}
+
+const [TAG_START, TAG_END, SLASH, EQUALS] = Buffer.from('<>/=');
+
+function countXmlNodes(xml: Buffer): number {
+  let count = 0;
+  let isInTag = false;
+  for (let at = 0; at < xml.length; at += 1) {
+    const byte = xml[at];
+    if (byte === TAG_START || byte === TAG_END) isInTag = byte === TAG_START;
+    if (byte === TAG_START ? xml[at + 1] !== SLASH : isInTag && byte === EQUALS) count += 1;
+  }
+  return count;
 }
 
 /** A pipe, a device and a file in /proc have no size, and are read in chunks until they end. */

@@ -11,7 +11,7 @@ import { omitUndefined } from '../../core/compare.ts';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
 import { filesNow } from '../../system/files.ts';
-import { readServiceReply } from '../../system/input.ts';
+import { readXmlReply } from '../../system/input.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
 import { followTokens } from '../../system/pages.ts';
 import { findExemption } from '../../system/proxy.ts';
@@ -66,7 +66,7 @@ const LIMIT_REPLIES: PipelinePolicy = {
     const response = { ...(await next({ ...plain, streamResponseStatusCodes })), request };
     const { readableStreamBody: body, ...head } = response;
     if (body === undefined || request.streamResponseStatusCodes?.has(head.status)) return response;
-    const bytes = await readServiceReply(body, () => onDownloadProgress?.({ loadedBytes: 0 }));
+    const bytes = await readXmlReply(body, () => onDownloadProgress?.({ loadedBytes: 0 }));
     return { ...head, bodyAsText: bytes.toString() };
   },
 };

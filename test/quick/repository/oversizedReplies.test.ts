@@ -17,12 +17,16 @@ afterEach(() => void vi.unstubAllEnvs());
 
 const OPENERS = { s3: openS3Repository, az: openAzureRepository, gs: openGcsRepository };
 const LARGE = Buffer.alloc(33 * MIB, ' ');
-const detail = 'the reply is larger than 32 MiB';
+const detail = 'the reply is larger than 16 MiB';
 
-async function open(scheme: keyof typeof OPENERS, answer: RequestListener) {
+async function open(scheme: keyof typeof OPENERS, answer: RequestListener, requestTimeoutMs = 30_000) {
   const server = createServer(answer);
   const endpoint = `http://127.0.0.1:${(await listenForTest(server)).port}`;
-  const repository = await OPENERS[scheme](`${scheme}://bucket`, { endpoint, firstAnswerMs: 30_000 });
+  const repository = await OPENERS[scheme](`${scheme}://bucket`, {
+    endpoint,
+    firstAnswerMs: 30_000,
+    requestTimeoutMs,
+  });
   onTestFinished(() => repository.close());
   return repository;
 }
@@ -38,6 +42,29 @@ describe.each(['s3', 'az'] as const)('%s', (scheme) => {
     const repository = await open(scheme, answer);
     await expect(toArray(repository.list(''))).rejects.toMatchObject({ failure: 'unavailable', detail });
     expect(answer).toHaveBeenCalledOnce();
+  });
+
+  test.each([
+    [200, 'elements', '<a/>'.repeat(250_000)],
+    [503, 'elements', '<a/>'.repeat(250_000)],
+    [200, 'attributes', '<a b="" c="" d="" e=""/>'.repeat(50_000)],
+  ])('refuses a reply with status %i that has too many XML %s', async (status, _kind, xml) => {
+    const repository = await open(scheme, (_, response) =>
+      response.writeHead(status).end(`<List>${xml}</List>`),
+    );
+    await expect(toArray(repository.list(''))).rejects.toMatchObject({
+      failure: 'unavailable',
+      detail: 'the reply has more than 250,000 XML elements and attributes',
+    });
+  });
+
+  test('reads further large replies after one has stalled', async () => {
+    const answer = vi.fn<RequestListener>(answerTooMuch(200));
+    answer.mockImplementationOnce((_, response) => void response.write(LARGE.subarray(0, 8 * MIB)));
+    const repository = await open(scheme, answer, 1_000);
+    // The SDK must end the stalled stream, or the next one would wait for its turn forever.
+    await expect(toArray(repository.list(''))).rejects.toThrow();
+    await expect(toArray((await open(scheme, answer)).list(''))).rejects.toMatchObject({ detail });
   });
 
   test('does not count an object as damaged if the error for its download is oversized', async () => {
@@ -63,6 +90,21 @@ test.each(['s3', 'az', 'gs'] as const)('%s: an oversized reply leaves a write un
   const repository = await open(scheme, answerTooMuch(200));
   await expect(repository.put('a', Buffer.of(1))).rejects.toMatchObject({
     failure: 'outcomeUnknown',
-    detail,
+    detail: scheme === 'gs' ? 'the reply is larger than 32 MiB' : detail,
   });
 });
+
+test.each(['s3', 'gs'] as const)(
+  '%s: downloads a large object of unknown size after a stall',
+  async (scheme) => {
+    const bytes = LARGE.subarray(0, 8 * MIB);
+    const answer = vi.fn<RequestListener>((_, response) =>
+      response.writeHead(200, { etag: '"1"' }).end(bytes),
+    );
+    answer.mockImplementationOnce(
+      (_, response) => void response.writeHead(200, { etag: '"1"' }).write(bytes),
+    );
+    await (await open(scheme, answer, 1_000)).get('a.json').catch(() => undefined);
+    expect((await (await open(scheme, answer)).get('a.json'))?.length).toBe(bytes.length);
+  },
+);

@@ -76,8 +76,12 @@ export function limitsPage(): string {
         `${size(limit.batchReplyBytes)}. If the chains are larger together, they are read one at a time.`,
       ],
       [
-        'A reply of Kubernetes, S3 or Azure, or the reply to an upload to Google Cloud Storage',
-        `${size(limit.serviceReplyBytes)}. This does not apply to the download of an object, or to the streams of a pod.`,
+        'A reply of S3 or Azure',
+        `${size(limit.xmlReplyBytes)}, with at most ${count(limit.xmlNodes)} XML elements and attributes. This does not apply to the download of an object.`,
+      ],
+      [
+        'A reply of Kubernetes, or the reply to an upload to Google Cloud Storage',
+        `${size(limit.serviceReplyBytes)}. This does not apply to the streams of a pod.`,
       ],
       ['A reply of a Kafka broker', size(limit.kafkaReplyBytes)],
       ["A record in a LogServer's inventory", size(limit.inventoryRecordBytes)],

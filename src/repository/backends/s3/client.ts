@@ -10,7 +10,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
-import { readServiceReply } from '../../../system/input.ts';
+import { readXmlReply } from '../../../system/input.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
@@ -116,7 +116,7 @@ export function createSender(client: S3Client): Sender {
         response.body = Readable.from(
           isObject
             ? await readChunks(response.body, attempt, declaredBytes)
-            : [await readServiceReply(response.body, attempt.progress)],
+            : [await readXmlReply(response.body, attempt.progress)],
         );
         assertFromStore(response);
         return result;
