@@ -155,7 +155,9 @@ test('encrypts backups for the configured recipients, and recovers from them wit
   await sandbox.must(0, 'backups', 'test-restore', '--point', 'latest');
   const { logs } = await sandbox.json<Assessed>(3, 'assess');
   await sandbox.must(0, 'sandbox', 'wipe', ...(logs[0]?.segments[0]?.nodeset ?? []));
-  await sandbox.must(0, 'restore', '1', '--apply', '--yes');
+  // Too few servers are left to continue the log, so its last segment must wait.
+  const restored = await sandbox.must(3, 'restore', '1', '--apply', '--yes');
+  expect(restored.stdout).toContain('The last segment is not restored yet.');
   const { stdout } = await sandbox.must(0, 'log', 'read', '1', '--from', '0', '--to', '10');
   expect(stdout.trim().split('\n')).toHaveLength(10);
 });

@@ -82,6 +82,8 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
           `${plan.repository.url}, since version ${done.version}.`,
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
         describeUnrestored(plan.logId, plan),
+        plan.unrestored?.some(isHelped) &&
+          'The last segment is not restored yet. Run this restore again when the log has enough servers to continue.',
         plan.outsideChain && describeOutsideChain(plan.logId, plan.outsideChain),
         done.extended && 'The log continues in a new loglet.',
         'Keep the repository until a repair has copied these entries to the LogServers.',
