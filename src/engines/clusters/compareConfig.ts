@@ -102,7 +102,9 @@ async function compareStore(
 }
 
 function listUnknownVoters({ metaStore }: AnyConfig, record: StoreRecord | undefined) {
-  return listUnconfigured(metaStore, record?.voters ?? []).filter(({ wasConfigured }) => !wasConfigured);
+  return listUnconfigured(metaStore, record?.voters ?? [], { isRecorded: true }).filter(
+    ({ wasConfigured }) => !wasConfigured,
+  );
 }
 
 /** Returns `undefined` if there is no record, or if it cannot be read. Other checks report a repository that fails. */

@@ -27,15 +27,23 @@ export function listUnlistedVoters(
     recorded.some((one) => one.wasConfigured && one.name === name && one.address === address);
   // The only voter of a surviving list is the survivor itself.
   const unlisted = [...lists.filter(({ length }) => length > 1), recorded]
-    .flatMap((voters) => listUnconfigured<Voter>(metaStore, voters))
+    .flatMap((voters) => listUnconfigured<Voter>(metaStore, voters, { isRecorded: recorded.length > 0 }))
     .filter((voter) => !isKnown(voter));
-  return [...new Map(unlisted.map((voter) => [voter.name, voter])).values()].map((voter) => ({
-    name: voter.name,
-    isVoter: true,
-    problem:
-      `The old MetaStore also had the member ${describeVoter(voter)}, which the configuration lacks. ` +
-      `It may have the latest data. If its host still exists, ${describeEntry(voter)}.`,
-  }));
+  const configured = metaStore.kind === 'etcd' ? (metaStore.members ?? []) : [];
+  const unread = unlisted.map((voter): UnreadData => {
+    const hasMoved = configured.some(({ name }) => `member.${name}` === voter.name);
+    const advice = hasMoved
+      ? 'correct the addresses of that member in `metaStore.members`'
+      : describeEntry(voter);
+    return {
+      name: hasMoved ? `${voter.name}@${voter.address.replace(/^\w+:\/\//, '')}` : voter.name,
+      isVoter: true,
+      problem:
+        `The old MetaStore also had the member ${describeVoter(voter)}, which the configuration lacks. ` +
+        `It may have the latest data. If its host still exists, ${advice}.`,
+    };
+  });
+  return [...new Map(unread.map((one) => [one.name, one])).values()];
 }
 
 function describeEntry({ name, address, clientUrl = 'CLIENT_URL' }: Voter): string {

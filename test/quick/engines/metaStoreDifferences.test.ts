@@ -37,6 +37,17 @@ describe('a voter needs a consent before a recovery goes without it', () => {
     expect(listNames([1, 4, 5].map(member), [[1, 2, 3].map(voter)])).toEqual(['member.m2', 'member.m3']);
   });
 
+  test('if it has moved under its old name, and the configuration has not followed', () => {
+    const moved = { ...voter(4), name: 'member.m3' };
+    const record = recordOf([1, 2, 3]);
+    const voters = [...record.voters.slice(0, 2), { ...moved, wasConfigured: false }];
+    const expected = [expect.stringMatching(/^member\.m3@h4/)];
+    expect(listNames([1, 2, 3].map(member), [], { ...record, voters })).toEqual(expected);
+    expect(listNames([1, 2, 3].map(member), [[voter(1), voter(2), moved]], record)).toEqual(expected);
+    const followed = [member(1), member(2), { ...member(4), name: 'm3' }];
+    expect(listNames(followed, [[1, 2, 3].map(voter)], record)).toEqual([]);
+  });
+
   test('unless it has only another name or another address there, or is the survivor itself', () => {
     const members = [{ ...member(1), name: 'first' }, { ...member(9), name: 'm2' }, member(3)];
     expect(listNames(members, [[1, 2, 3].map(voter), [voter(7)]])).toEqual([]);

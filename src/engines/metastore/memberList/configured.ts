@@ -25,14 +25,24 @@ export function splitUrl(url: string): string[] {
   return address.servers.map((server) => formatZooKeeperUrl({ ...address, servers: [server] }));
 }
 
-/** Selects the voters of one member list that the configuration lacks. */
-export function listUnconfigured<V extends Voter>(metaStore: MetaStoreConfig, voters: readonly V[]): V[] {
+/**
+ * Selects the voters of one member list that the configuration lacks. A configured member with the same name but other
+ * addresses may be the voter's new host, or the host that it has left. `isRecorded` means that the caller has a record
+ * which tells these apart, so only the addresses count.
+ */
+export function listUnconfigured<V extends Voter>(
+  metaStore: MetaStoreConfig,
+  voters: readonly V[],
+  { isRecorded }: { readonly isRecorded: boolean },
+): V[] {
   if (metaStore.kind === 'zookeeper') return listUnconfiguredServers(metaStore, voters);
   const members = metaStore.kind === 'etcd' ? (metaStore.members ?? []) : [];
-  // A host may have got another address, or the file may use another name than etcd does.
   return voters.filter(({ name, address, clientUrl }) =>
     members.every(
-      (one) => `member.${one.name}` !== name && one.peerUrl !== address && one.clientUrl !== clientUrl,
+      (one) =>
+        (isRecorded || `member.${one.name}` !== name) &&
+        one.peerUrl !== address &&
+        one.clientUrl !== clientUrl,
     ),
   );
 }

@@ -76,7 +76,7 @@ describeWith(['etcd', 'etcdctl'], 'a configuration that is out of date', () => {
       peerUrl: `http://127.0.0.${n}:2`,
     }));
     await configure({ kind: 'etcd', endpoints: etcd.endpoints, members });
-    const { error } = await sandbox.json(4, 'force-new-cluster');
+    const { refusal: error } = await sandbox.json(3, 'force-new-cluster');
     expect(error.code).toBe('E_SERVER_ALIVE');
     const [program, ...args] = shellWords(/`(etcdctl [^`]+)`/.exec(error.hint)[1]);
     await promisify(execFile)(program, args);
