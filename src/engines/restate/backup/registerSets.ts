@@ -10,7 +10,7 @@ import type { RegistersBackup } from '../../common/restateReports.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
-import { assertOwnStore } from '../observe/otherOwner.ts';
+import { assertOwnStore, withoutForeignRegisters } from '../observe/otherOwner.ts';
 import { mergeNewest, outdatedStore } from '../registers/cached.ts';
 
 /**
@@ -26,8 +26,9 @@ export function logsIn(set: RegisterSet): { readonly logId: string; readonly ver
 
 export async function saveSet(
   { backups }: Pick<BackedUpRestate, 'backups'>,
-  { owner, set, source, because }: TakenSet,
+  { owner, set: taken, source, because }: TakenSet,
 ): Promise<RegistersBackup> {
+  const set = source === 'caches' ? await withoutForeignRegisters(backups, owner.fingerprint, taken) : taken;
   const { outcome, ref } = await backups.write(owner, set, source);
   return {
     id: idOf(ref.key),

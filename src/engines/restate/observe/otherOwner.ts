@@ -7,11 +7,16 @@ import {
   findOtherOwner,
   listMixedUp,
 } from '../../../core/restate/nodes/storeInUse.ts';
-import { findCachedAfterBackup, listUnrelated } from '../../../core/restate/rebuild/foreignCaches.ts';
+import {
+  findCachedAfterBackup,
+  findForeignLogs,
+  listUnrelated,
+} from '../../../core/restate/rebuild/foreignCaches.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
+import type { SetBackups } from '../../../repository/restate/registerSets.ts';
 import type { ExpectedOwner, RestateContext } from '../context.ts';
-import { decodedOrUndefined, decodeNodes } from '../format/decode.ts';
+import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
 import { listDeployments } from '../format/services.ts';
 import { mergeNewest } from '../registers/cached.ts';
 import { orUnreadable, readNewestRegisters } from './backedUp.ts';
@@ -55,4 +60,22 @@ export function readUnrelatedDeployments(sets: readonly FoundSet[]): string[] | 
   const pair = findCachedAfterBackup(SCHEMA, sets);
   const [backedUp, cached] = [pair?.backedUp, pair?.cached].map((set) => set?.registers.get(SCHEMA));
   return backedUp && cached && listUnrelated(listDeployments(backedUp), listDeployments(cached));
+}
+
+/**
+ * Keeps the caches from replacing the backup with which a rebuild compares them. Doubtful deployments stay as the backup
+ * has them, and the chains or partitions of another cluster are refused.
+ */
+export async function withoutForeignRegisters(
+  backups: SetBackups,
+  fingerprint: bigint,
+  caches: RegisterSet,
+): Promise<RegisterSet> {
+  const backup = await readNewestRegisters(backups, fingerprint);
+  if (backup === undefined) return caches;
+  const sets = [decodeSet('cache', 'the nodes’ caches', caches).set, backup];
+  const [problem] = findForeignLogs(sets);
+  if (problem !== undefined) throw refusal('E_WRONG_CLUSTER', { message: problem.message });
+  const own = readUnrelatedDeployments(sets) && backup.registers.get(SCHEMA);
+  return own ? new Map([...caches, [SCHEMA, own]]) : caches;
 }

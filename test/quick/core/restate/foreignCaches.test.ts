@@ -2,8 +2,14 @@ import { expect, test } from 'vitest';
 import { PARTITIONS, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { emptySchema } from '../../../../src/engines/restate/format/schemaRegister.ts';
-import { readUnrelatedDeployments } from '../../../../src/engines/restate/observe/otherOwner.ts';
-import { found, segment } from '../../../support/restate/evidence.ts';
+import {
+  readUnrelatedDeployments,
+  withoutForeignRegisters,
+} from '../../../../src/engines/restate/observe/otherOwner.ts';
+import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
+import { MemoryRepository } from '../../../support/memory/repository.ts';
+import { realClock } from '../../../support/realClock.ts';
+import { everywhere, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
 import { rebuilt } from './rebuilt.ts';
 
 const ANOTHER_CLUSTER = 'metadata of another cluster';
@@ -19,6 +25,19 @@ test.each([
       found('cache', 'the cache of n1', { version: 9, chains: withLast(index) }),
       found('backup', 'backup 1', { chains: withLast(2) }),
     ],
+  });
+  expect(says.includes(ANOTHER_CLUSTER)).toBe(isRefused);
+});
+
+test.each([
+  ['before its committed records', 3n, 7, true],
+  ['after them', 100n, 7, false],
+  ['where a recovery has cut it', 3n, 2_000_000, false],
+])('a cached segment that ends %s', (_, end, version, isRefused) => {
+  const chains = new Map([[0, [segment(0, 0, 1n), segment(0, 1, end)]]]);
+  const { says } = rebuilt({
+    sets: [found('cache', 'the cache of n1', { version, chains })],
+    stored: everywhere({ 0: ['sealed 100/100', 'open 3/3'] }),
   });
   expect(says.includes(ANOTHER_CLUSTER)).toBe(isRefused);
 });
@@ -54,4 +73,15 @@ test.each([
   );
   expect(doubt?.guessed).toBe(doubted && true);
   expect(readUnrelatedDeployments([...sets, withDeployments('store', 5, cached)])).toBeUndefined();
+});
+
+test('a backup of the caches keeps the deployments that unrelated ones have replaced', async () => {
+  const backups = new SetBackups({ repository: new MemoryRepository(), clock: realClock, writtenBy: 'test' });
+  const [own, next, staging] = [['shop'], ['shop', 'shop2'], ['staging']].map(
+    (ids, index) => withDeployments('cache', index + 2, ids).registers,
+  );
+  await backups.write({ name: 'lab', fingerprint: FINGERPRINT }, own, 'store');
+  const saved = async (caches) =>
+    (await withoutForeignRegisters(backups, FINGERPRINT, caches)).get(SCHEMA).version;
+  expect([await saved(next), await saved(staging)]).toEqual([3, 2]);
 });
