@@ -112,6 +112,8 @@ export interface Estate {
   readonly rivals: Deployment[];
   /** The current restore has a new configuration or that of a former production, so it may ask too. */
   isConfigOutdated?: boolean;
+  /** A replaced cluster has recorded a moment, as an idle production does after a rehearsal. A restore may then ask. */
+  hasRunBeside?: boolean;
 }
 
 /** Whether each of these clusters has been production, or has counted as such. A proper copy never has. */

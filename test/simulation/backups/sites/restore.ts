@@ -150,7 +150,7 @@ export async function restoreWithRestart(estate: Estate): Promise<Deployment> {
 
 /** If the command asks which history to restore, the operator recognizes production by its description. */
 async function runRestore(estate: Estate, site: Site, wanted: string, options, given?: SimProcess) {
-  const { world, production, isContested, isConfigOutdated } = estate;
+  const { world, production, isContested, isConfigOutdated, hasRunBeside } = estate;
   // The calls of a process take time, so that the bystanders get to run between them.
   const process = given ?? world.process('restore');
   const { asCopy = false, abandon = false } = options;
@@ -163,7 +163,7 @@ async function runRestore(estate: Estate, site: Site, wanted: string, options, g
     const from = production.site.clusterId;
     world.note('history chosen');
     const ids = error.context.histories.map((one) => one.clusterId);
-    const mayAsk = isContested || (isConfigOutdated && haveClaims(estate, ids));
+    const mayAsk = isContested || ((isConfigOutdated || hasRunBeside) && haveClaims(estate, ids));
     world.require('a copy never affects production', mayAsk, error.message);
     world.require('production is among the choices', ids.includes(from), error.message);
     return await restoreTo(site, wanted, { ...request, from }, process);

@@ -277,6 +277,7 @@ const moveTwice: Event = async (estate) => {
   estate.production = second;
   await takeOver(estate, await restore(estate, second.site, {}));
   await second.archive();
+  estate.hasRunBeside = true;
   second.destroy();
   await world.sleep(100);
   await work(estate);
