@@ -104,7 +104,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
     cause: (lab) => lab.configure(({ metaStore }) => metaStore.members.pop()),
     tasks: [
       [
-        /^Next: make the change/,
+        /^Next: resolve CONFIG_OUTDATED/,
         (lab, screen) =>
           lab.configure(({ metaStore }) =>
             Object.assign(metaStore, parse(/`(members: .*)`/.exec(screen)[1])),

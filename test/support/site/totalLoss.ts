@@ -54,7 +54,12 @@ export const TWO_TOTAL_LOSSES: Scenario<NativeSite> = {
     await destroyCluster(site);
     await site.admin.run(`rm -r ${CONFIG} /root/.local/state; find /var/lib/vlog-dr/ -mindepth 1 -delete`);
     const [recoverConfig] = await site.readManual('native/total-loss.md');
-    await operator.type(recoverConfig, { answers: ANSWERS }, [0]);
+    // The first restore is recent, so it might have been a rehearsal.
+    await operator.type(
+      recoverConfig,
+      { answers: [...ANSWERS, [/Which one were your applications/, /^2\./]] },
+      [0],
+    );
     expect(await recover(site, operator, second)).toBeGreaterThan(0);
     await site.startFollower();
     await operator.recover();
