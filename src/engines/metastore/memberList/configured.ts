@@ -28,7 +28,7 @@ export function splitUrl(url: string): string[] {
 /**
  * Selects the voters of one member list that the configuration lacks. A configured member with the same name but other
  * addresses may be the voter's new host, or the host that it has left. `isRecorded` means that the caller has a record
- * which tells these apart, so only the addresses count.
+ * which distinguishes these, so only the addresses count.
  */
 export function listUnconfigured<V extends Voter>(
   metaStore: MetaStoreConfig,
