@@ -1,7 +1,6 @@
 import { listed } from '../../text.ts';
-import { FIRST_GUESS, type FoundSet, newestCopy, withholdsPartitions } from '../sets.ts';
+import { type FoundSet, newestCopy, withholdsPartitions } from '../sets.ts';
 import { CHAINS, contradiction, PARTITIONS, type Problem } from '../values.ts';
-import type { RebuiltLog } from './rebuiltLog.ts';
 
 /**
  * A running node accepts any later version of a register that it finds in its store, even one that another cluster has
@@ -25,12 +24,9 @@ export function findCachedAfterBackup(key: string, sets: readonly FoundSet[]): C
   return { cached: cached.set, backedUp: backedUp.set };
 }
 
-/**
- * A cluster keeps its number of partitions, the index of a log's last segment never falls, and a segment includes all
- * of its committed records.
- */
-export function findForeignLogs(sets: readonly FoundSet[], logs: readonly RebuiltLog[] = []): Problem[] {
-  const difference = comparePartitions(sets) ?? compareChains(sets) ?? compareEnds(sets, logs);
+/** A cluster keeps its number of partitions, and the index of a log's last segment never falls. */
+export function findForeignLogs(sets: readonly FoundSet[]): Problem[] {
+  const difference = comparePartitions(sets) ?? compareChains(sets);
   if (difference === undefined) return [];
   return [
     contradiction(
@@ -57,23 +53,6 @@ function compareChains(sets: readonly FoundSet[]): string | undefined {
     const [now, before] = [cached.chains?.logs.get(logId)?.at(-1), segments.at(-1)];
     if (now && before && now.index < before.index)
       return `Log ${logId} ends with segment ${now.index} in ${cached.name}, but had reached segment ${before.index} in ${backedUp.name}.`;
-  }
-  return undefined;
-}
-
-/** Only a recovery shortens a log, and its chains have a far higher version than those of a new cluster. */
-function compareEnds(sets: readonly FoundSet[], logs: readonly RebuiltLog[]): string | undefined {
-  const copy = newestCopy(CHAINS, sets);
-  if (copy === undefined || copy.set.source === 'store' || copy.value.version >= FIRST_GUESS)
-    return undefined;
-  for (const { logId, segments } of logs) {
-    const chain = copy.set.chains?.logs.get(logId) ?? [];
-    for (const { segment, observed } of segments.filter(({ from }) => from === 'register')) {
-      const end = chain.find(({ index }) => index > segment.index)?.base;
-      const committed = segment.base + (observed?.bounds.told ?? 1n) - 1n;
-      if (end !== undefined && committed > end)
-        return `Segment ${segment.index} of log ${logId} ends at ${end} in ${copy.set.name}, but has committed records up to ${committed}.`;
-    }
   }
   return undefined;
 }

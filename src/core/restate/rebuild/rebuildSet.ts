@@ -78,7 +78,7 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
       ...chains.problems,
       ...findContradictedFlags(evidence, chains.logs),
       ...olderThanLive(evidence, registers),
-      ...findForeignLogs(evidence.sets, chains.logs),
+      ...findForeignLogs(evidence.sets),
     ],
   };
 }

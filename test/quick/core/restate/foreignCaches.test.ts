@@ -9,7 +9,7 @@ import {
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../support/memory/repository.ts';
 import { realClock } from '../../../support/realClock.ts';
-import { everywhere, FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
+import { FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
 import { rebuilt } from './rebuilt.ts';
 
 const ANOTHER_CLUSTER = 'metadata of another cluster';
@@ -25,19 +25,6 @@ test.each([
       found('cache', 'the cache of n1', { version: 9, chains: withLast(index) }),
       found('backup', 'backup 1', { chains: withLast(2) }),
     ],
-  });
-  expect(says.includes(ANOTHER_CLUSTER)).toBe(isRefused);
-});
-
-test.each([
-  ['before its committed records', 3n, 7, true],
-  ['after them', 100n, 7, false],
-  ['where a recovery has cut it', 3n, 2_000_000, false],
-])('a cached segment that ends %s', (_, end, version, isRefused) => {
-  const chains = new Map([[0, [segment(0, 0, 1n), segment(0, 1, end)]]]);
-  const { says } = rebuilt({
-    sets: [found('cache', 'the cache of n1', { version, chains })],
-    stored: everywhere({ 0: ['sealed 100/100', 'open 3/3'] }),
   });
   expect(says.includes(ANOTHER_CLUSTER)).toBe(isRefused);
 });
