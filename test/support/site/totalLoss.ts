@@ -19,9 +19,14 @@ async function destroyCluster(site: NativeSite): Promise<void> {
 }
 
 /** Runs the guide once, and compares the loss on its screens with the application's own record. */
-async function recover(site: NativeSite, operator: Operator, archived: number): Promise<number> {
+async function recover(
+  site: NativeSite,
+  operator: Operator,
+  archived: number,
+  answers = ANSWERS,
+): Promise<number> {
   const before = site.application.acknowledged;
-  const screen = oneLine(await operator.guide({ answers: ANSWERS }));
+  const screen = oneLine(await operator.guide({ answers }));
   const moment = Date.parse(/to the archived moment (\S+Z)/.exec(screen)?.[1] ?? '');
   const end = Number(/log from end bytes\D+ payments \d+ (\d+)/.exec(screen)?.[1]);
   expect([moment, end]).not.toContain(Number.NaN);
@@ -54,13 +59,10 @@ export const TWO_TOTAL_LOSSES: Scenario<NativeSite> = {
     await destroyCluster(site);
     await site.admin.run(`rm -r ${CONFIG} /root/.local/state; find /var/lib/vlog-dr/ -mindepth 1 -delete`);
     const [recoverConfig] = await site.readManual('native/total-loss.md');
-    // The first restore is recent, so it might have been a rehearsal.
-    await operator.type(
-      recoverConfig,
-      { answers: [...ANSWERS, [/Which one were your applications/, /^2\./]] },
-      [0],
-    );
-    expect(await recover(site, operator, second)).toBeGreaterThan(0);
+    // The first restore is recent, and the saved configuration is older, so that restore might have been a rehearsal.
+    const answers = [...ANSWERS, [/Which one were your applications/, /^2\./]] as const;
+    await operator.type(recoverConfig, { answers }, [0]);
+    expect(await recover(site, operator, second, answers)).toBeGreaterThan(0);
     await site.startFollower();
     await operator.recover();
   },
