@@ -13,9 +13,11 @@ test.each([
   [['peer-a', 'peer-b', 'peer-c'], []],
 ])('among the voters %j, the configuration lacks %j', (hosts, missing) => {
   const metaStore = { kind: 'zookeeper', url: 'zk://a:2181,b:2181,c:2181/logs' };
-  expect(listUnconfigured(metaStore as never, toVoters(hosts)).map(({ address }) => address)).toEqual(
-    missing,
-  );
+  expect(
+    listUnconfigured(metaStore as never, toVoters(hosts), { isRecorded: false }).map(
+      ({ address }) => address,
+    ),
+  ).toEqual(missing);
 });
 
 test('a new ensemble is refused if its servers are no majority of the voters in their settings', () => {
