@@ -71,8 +71,11 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
   const voters: MemberList['voters'][number][] = [];
   const readdressed: NonNullable<MemberList['readdressed']>[number][] = [];
   const isListed = ({ peerUrl }: MemberConfig) => listed.some(({ peerURLs }) => peerURLs.includes(peerUrl));
-  for (const member of listed) {
-    const name = chooseName(member, listed);
+  // etcd lists its members in the order of their random ids.
+  const named = listed
+    .map((member) => ({ member, name: chooseName(member, listed) }))
+    .sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  for (const { member, name } of named) {
     const clientUrl = chooseClientUrl(member, etcd.endpoints, replies);
     const peerUrl = member.peerURLs.find(isHttp);
     // A spare learner is left out, because a recovery would make it a voter.
@@ -96,7 +99,6 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
         isConfigured,
       });
   }
-  members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
   const [identity, addresses] = [replies[0]?.clusterId ?? '', members.map(({ clientUrl }) => clientUrl)];
   return { settings: { members }, unlocated, unconfigured, readdressed, identity, addresses, voters };
 }
