@@ -55,6 +55,8 @@ export class ModelCluster {
       records: { read: call(this.#read), askSequencer: call(this.#askSequencer) },
       observe: call(() => IDS.map((id) => this.#observe(node(id).address))),
       locateStore: async () => ({ is: 'configured' }),
+      replicas: call(() => []),
+      sequencers: call(() => []),
       observeNode: call((address: string) => this.#observe(address)),
       identify: call((address: string) => this.#identify(address)),
       copies: call(this.#copies),

@@ -8,6 +8,7 @@ import type { RecordAccess } from '../../../src/engines/restate/cluster.ts';
 import type { BackedUpRestate } from '../../../src/engines/restate/context.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
+import { SetBackups } from '../../../src/repository/restate/registerSets.ts';
 import type { Clock } from '../../../src/system/ports.ts';
 import { silentReporter } from '../../../src/system/ports.ts';
 import { realClock } from '../realClock.ts';
@@ -59,6 +60,11 @@ export class SimulatedLogs {
     const records = { read: this.#read, askSequencer: this.#askSequencer } as RecordAccess;
     const cluster: BackedUpRestate['cluster'] = {
       records,
+      // The metadata store is empty, so only the nodes' caches have the chains.
+      registers: { readAll: async () => new Map() },
+      locateStore: async () => ({ is: 'configured' }),
+      replicas: async () => [],
+      sequencers: async () => [],
       observe: () => Promise.all([1, 2, 3].map((id) => this.#observe(node(id).address))),
       observeNode: (address) => this.#observe(address),
       identify: async (address) => this.#ident(await this.#reach(address)),
@@ -84,6 +90,7 @@ export class SimulatedLogs {
     return {
       cluster,
       repository,
+      backups: new SetBackups({ repository, clock: this.clock, writtenBy: 'test' }),
       expected: { name: 'lab' },
       clock: this.clock,
       random: { ulid },
@@ -169,7 +176,7 @@ export class SimulatedLogs {
       status: 'ALIVE',
       clusterName: 'lab',
       node: { id, generation: 1 },
-      roles: [],
+      roles: ['log-server'],
       metadataServer: '',
       versions,
     };

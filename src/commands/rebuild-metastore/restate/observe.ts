@@ -16,7 +16,7 @@ import type { RestateContext } from '../../../engines/restate/context.ts';
 import { type BackedUp, orUnreadable, readBackedUp } from '../../../engines/restate/observe/backedUp.ts';
 import { findIgnoredRegisters } from '../../../engines/restate/observe/ignoredServices.ts';
 import { observeRestate, type RestateObservation } from '../../../engines/restate/observe/observe.ts';
-import { describeTakenStore } from '../../../engines/restate/observe/otherOwner.ts';
+import { describeTakenStore, readUnrelatedInCaches } from '../../../engines/restate/observe/otherOwner.ts';
 import { findOnlyCopies } from '../../../engines/restate/observe/recoverServices.ts';
 import { findShiftedLogs } from '../../../engines/restate/observe/shiftedLogs.ts';
 
@@ -54,8 +54,11 @@ export async function observeForRebuild(
     throw refusal('E_CONTRADICTION', { message: split.message, hint: 'Then run `vlog-dr assess`.' });
   const ignoredRegisters = await findIgnoredRegisters(deps.cluster, observed);
   const onlyCopies = await findOnlyCopies(deps, ignoredRegisters, observed.evidence, extra.dataDirs);
+  const { sets, stored } = observed.evidence;
+  const unrelatedDeployments = await readUnrelatedInCaches(deps.cluster, sets, [...stored.keys()]);
   const observation = {
     ...observed,
+    evidence: { ...observed.evidence, ...omitUndefined({ unrelatedDeployments }) },
     ignoredRegisters: ignoredRegisters.map((one) => {
       const { onlyInBackup, unrelated } = onlyCopies.find(({ key }) => key === one.key) ?? {};
       return { ...one, ...omitUndefined({ onlyInBackup, unrelated }) };

@@ -31,7 +31,7 @@ export function describeOnlyCopy({ key, detail, onlyInBackup, unrelated }: Recov
   if (unrelated !== undefined)
     return (
       `${describeUnrelated(unrelated)} With \`--accept-loss ${SERVICE_NOUNS[key]}\`, ` +
-      'they come into force, and those of the backup are given up.'
+      'they come into force, and the earlier ones are given up.'
     );
   if (onlyInBackup !== undefined)
     return (

@@ -167,7 +167,10 @@ function shouldRestore({ repositoryAhead, decision }: RegistersPlan): boolean {
 function refuseUnlessApplicable(plan: RegistersPlan): void {
   const message = plan.problems.join(' ');
   if (plan.verdict === 'contradiction')
-    throw refusal('E_CONTRADICTION', { message, hint: 'Supply the missing information, and plan again.' });
+    throw refusal('E_CONTRADICTION', {
+      message,
+      hint: 'Remove the cause or supply the missing information, and plan again.',
+    });
   if (plan.newEtcd === undefined && plan.store.kind !== 'builtin' && plan.store.state === 'lost')
     throw refusal('E_METASTORE_UNAVAILABLE', { message });
   if (shouldRestore(plan))
@@ -185,5 +188,6 @@ function refuseUnlessApplicable(plan: RegistersPlan): void {
       'E_CONSENT_MISSING',
       (missing) => `${capital(saving)}. If that is impossible, accept the loss with ${flagsText(missing)}.`,
     );
-  refuseByDecision(plan);
+  const guesses = plan.unknowns.flatMap(({ guessed, what }) => (guessed ? `Not known: ${what}.` : []));
+  refuseByDecision({ ...plan, problems: [...guesses, ...plan.problems] });
 }

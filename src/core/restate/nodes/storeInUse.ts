@@ -121,8 +121,7 @@ export function adviseOnMixedUp(keys: readonly string[]): string {
   return listOf(
     hasLogs
       ? 'The running nodes may have read its chains or partitions, and then write at wrong positions. ' +
-          'Stop them before you empty the store, and start them again afterwards. If a log has gone back in time, ' +
-          'do not rebuild. Restore a moment before the takeover onto empty nodes.'
+          'Stop them before you empty the store, and start them again afterwards.'
       : 'Keep the nodes of this cluster running, and do not reconfigure a log.',
     keys.includes(SCHEMA) &&
       'The nodes may have read its deployments, and then send calls to them. After the rebuild, check ' +
@@ -132,6 +131,6 @@ export function adviseOnMixedUp(keys: readonly string[]): string {
 
 /** vlog-dr never deletes the metadata of another cluster, so these steps are the operator's. */
 export const FREE_THE_STORE =
-  'Stop the other cluster, and give it a metadata store of its own. ' +
+  'Stop the other cluster, and give it a metadata store of its own. If the finding says so, stop your own nodes too. ' +
   'Then empty this store, and keep its old contents for that cluster: start etcd with new data directories at the ' +
-  'same addresses, or move the objects out of the bucket. Then run `vlog-dr rebuild-metastore --from-loglets`.';
+  'same addresses, or move the objects out of the bucket. Then start any of your nodes that is stopped, and run `vlog-dr rebuild-metastore --from-loglets`.';

@@ -1,58 +1,136 @@
+import { grouped, largest } from '../../compare.ts';
 import { listed } from '../../text.ts';
-import { type FoundSet, newestCopy, withholdsPartitions } from '../sets.ts';
-import { CHAINS, contradiction, PARTITIONS, type Problem } from '../values.ts';
+import { copiesIn } from '../logs/endLog.ts';
+import { splitLogletId } from '../logs/loglets.ts';
+import { withoutHold } from '../nodes/inspection.ts';
+import { FIRST_GUESS, type FoundRegister, type FoundSet, newestCopy, withholdsPartitions } from '../sets.ts';
+import { CHAINS, contradiction, lastReplicated, NODES, PARTITIONS, type Problem } from '../values.ts';
+import { type SetEvidence, sameAddress } from './setEvidence.ts';
 
 /**
  * A running node accepts any later version of a register that it finds in its store, even one that another cluster has
- * written there. Once that store has been emptied, only a backup can show that the node's copy is not its cluster's.
+ * written there. Once that store has been emptied, only a backup or the logs can show that the node's copy is not its cluster's.
  */
 
-export interface CachedAndBackedUp {
-  readonly cached: FoundSet;
-  readonly backedUp: FoundSet;
+export interface Unconfirmed {
+  readonly cached: FoundRegister;
+  /** The newest copy that is known to be this cluster's. */
+  readonly own: FoundRegister | undefined;
 }
 
-/** Returns the two sets to compare, if the store lacks the register and a node has a later one than any backup. */
-export function findCachedAfterBackup(key: string, sets: readonly FoundSet[]): CachedAndBackedUp | undefined {
-  const newestOf = (wanted: FoundSet['source']) =>
-    newestCopy(
-      key,
-      sets.filter(({ source }) => source === wanted),
-    );
-  const [stored, cached, backedUp] = [newestOf('store'), newestOf('cache'), newestOf('backup')];
-  if (stored || !cached || !backedUp || cached.value.version <= backedUp.value.version) return undefined;
-  return { cached: cached.set, backedUp: backedUp.set };
+/** Returns a node's copy of a register if it is later than those of the store and the backups. */
+export function findUnconfirmed(key: string, sets: readonly FoundSet[]): Unconfirmed | undefined {
+  const cached = newestCopy(
+    key,
+    sets.filter(({ source }) => source === 'cache'),
+  );
+  // In an emptied store, the nodes begin a register anew.
+  const own = newestCopy(
+    key,
+    sets.filter(
+      ({ source, registers }) => source === 'backup' || (source === 'store' && registers.has(NODES)),
+    ),
+  );
+  return cached && cached.value.version > (own?.value.version ?? 0) ? { cached, own } : undefined;
 }
 
-/** A cluster keeps its number of partitions, and the index of a log's last segment never falls. */
-export function findForeignLogs(sets: readonly FoundSet[]): Problem[] {
-  const difference = comparePartitions(sets) ?? compareChains(sets);
+type RunningEvidence = Pick<SetEvidence, 'sets' | 'stored' | 'replicas' | 'sequencers'>;
+
+export function findForeignLogs(evidence: RunningEvidence): Problem[] {
+  const { sets } = evidence;
+  const difference = comparePartitions(sets) ?? compareChains(sets) ?? compareWithLoglets(evidence);
   if (difference === undefined) return [];
   return [
     contradiction(
-      `${difference} The nodes have probably read the metadata of another cluster that used their store, and may ` +
-        'have written at wrong positions. Stop them, and restore a moment before that onto empty nodes.',
+      `${difference} The nodes have probably read the metadata of another cluster that used their store. ` +
+        'Stop all of them, so that they forget it. Then start them, and rebuild from the log-servers and the backups.',
     ),
   ];
 }
 
+/** A cluster keeps its number of partitions. */
 function comparePartitions(sets: readonly FoundSet[]): string | undefined {
-  const pair = findCachedAfterBackup(PARTITIONS, sets);
-  if (!pair || withholdsPartitions(pair.cached.table) || withholdsPartitions(pair.backedUp.table))
+  const pair = findUnconfirmed(PARTITIONS, sets);
+  const [cached, own] = [pair?.cached.set, pair?.own?.set];
+  if (!cached || !own || withholdsPartitions(cached.table) || withholdsPartitions(own.table))
     return undefined;
-  const [now, before] = [pair.cached, pair.backedUp].map(({ table }) => table?.partitions.length);
+  const [now, before] = [cached, own].map(({ table }) => table?.partitions.length);
   if (now === before) return undefined;
-  return `There are ${now} partitions in ${pair.cached.name}, but ${before} in ${pair.backedUp.name}.`;
+  return `There are ${now} partitions in ${cached.name}, but ${before} in ${own.name}.`;
 }
 
+/** The index of a log's last segment never falls, and only a recovery changes the base of a segment. */
 function compareChains(sets: readonly FoundSet[]): string | undefined {
-  const pair = findCachedAfterBackup(CHAINS, sets);
-  if (pair === undefined) return undefined;
-  const { cached, backedUp } = pair;
-  for (const [logId, segments] of backedUp.chains?.logs ?? []) {
-    const [now, before] = [cached.chains?.logs.get(logId)?.at(-1), segments.at(-1)];
-    if (now && before && now.index < before.index)
-      return `Log ${logId} ends with segment ${now.index} in ${cached.name}, but had reached segment ${before.index} in ${backedUp.name}.`;
+  const pair = findUnconfirmed(CHAINS, sets);
+  const [cached, own] = [pair?.cached.set, pair?.own?.set];
+  if (!cached || !own) return undefined;
+  const wasRecovered = (cached.chains?.version ?? 0) >= FIRST_GUESS;
+  for (const [logId, earlier] of own.chains?.logs ?? []) {
+    const segments = cached.chains?.logs.get(logId) ?? [];
+    const [now, before] = [segments.at(-1), withoutHold(earlier).at(-1)];
+    if (now === undefined || before === undefined) continue;
+    if (now.index < before.index)
+      return `Log ${logId} ends with segment ${now.index} in ${cached.name}, but had reached segment ${before.index} in ${own.name}.`;
+    const next = segments.find(({ index }) => index >= before.index) ?? now;
+    if (!wasRecovered && (next.index === before.index ? next.base !== before.base : next.base < before.base))
+      return `Segment ${next.index} of log ${logId} begins at ${next.base} in ${cached.name}, but segment ${before.index} begins at ${before.base} in ${own.name}.`;
+  }
+  return undefined;
+}
+
+/** Restate seals a loglet before the chain leaves it, and a partition applies only records that its log has. */
+function compareWithLoglets({
+  sets,
+  stored,
+  replicas = [],
+  sequencers = [],
+}: RunningEvidence): string | undefined {
+  const pair = findUnconfirmed(CHAINS, sets);
+  // A recovery can end a loglet without a seal. It also raises the version beyond those of any ordinary cluster.
+  if (pair === undefined || pair.cached.value.version >= FIRST_GUESS) return undefined;
+  const cached = pair.cached.set;
+  const asked = [...stored.values()].flat();
+  const askedIds = new Set(asked.map(({ logletId }) => logletId));
+  // The log-servers are not asked for loglets that precede a chain, but they list those that they have in memory.
+  const others = sequencers.flatMap(({ logletId, state }) =>
+    state && !askedIds.has(logletId) ? state.copy : [],
+  );
+  const byLog = grouped([...asked, ...others], ({ logletId }) => splitLogletId(logletId).logId);
+  const isEveryDiskSeen = cached.nodes?.nodes.every(
+    ({ address, roles, storageState }) =>
+      !roles.includes('log-server') ||
+      storageState === 'disabled' ||
+      [...stored.keys()].some((one) => sameAddress(one, address)),
+  );
+  for (const [logId, held] of cached.chains?.logs ?? []) {
+    const segments = withoutHold(held);
+    const last = segments.at(-1);
+    const replication = lastReplicated(segments)?.replication;
+    if (last === undefined || replication === undefined) continue;
+    const loglets = [...grouped(byLog.get(logId) ?? [], ({ logletId }) => splitLogletId(logletId).index)];
+    const confirmed = pair.own?.set.chains?.logs.get(logId)?.at(-1)?.index ?? 0;
+    const [open] =
+      loglets.find(
+        ([index, copies]) =>
+          confirmed <= index &&
+          index < last.index &&
+          !copies.some(({ sealed }) => sealed) &&
+          copies.filter(({ localTail }) => localTail > 1n).length >= copiesIn(replication),
+      ) ?? [];
+    if (open !== undefined)
+      return `Log ${logId} has left segment ${open} in ${cached.name}, but no log-server has sealed that segment.`;
+    const end = loglets
+      .filter(([index]) => index >= last.index)
+      .reduce(
+        (sum, [, copies]) => sum + copies.map(({ localTail }) => localTail).reduce(largest) - 1n,
+        last.base,
+      );
+    const partition = cached.table?.partitions.find((one) => one.logId === logId);
+    const ahead = replicas.find(
+      ({ partitionId, appliedLsn }) => partitionId === partition?.id && appliedLsn >= end,
+    );
+    if (isEveryDiskSeen && ahead && last.kind === 'replicated' && last.index > 0)
+      return `Partition ${ahead.partitionId} has applied record ${ahead.appliedLsn}, but its log ends at ${end} according to ${cached.name}.`;
   }
   return undefined;
 }
@@ -62,22 +140,54 @@ interface Registered {
   readonly address: string;
 }
 
+/** The versions of the deployments that a log holds, oldest first. */
+export interface LoggedDeployments {
+  readonly versions: readonly { readonly version: number; readonly deployments: readonly Registered[] }[];
+  /** Whether the log was read from its first record on. */
+  readonly isWhole: boolean;
+}
+
 /**
- * Returns the addresses of the `later` deployments if they have replaced all of the backup's. Releases can do that too,
+ * Returns the addresses of the `later` deployments if they have replaced all earlier ones. Releases can do that too,
  * so only the operator knows whose they are.
  */
 export function listUnrelated(
-  backedUp: readonly Registered[] = [],
+  earlier: readonly Registered[] = [],
   later: readonly Registered[] = [],
 ): string[] | undefined {
-  const isRelated = later.some(({ id }) => backedUp.some((one) => one.id === id));
-  if (isRelated || backedUp.length === 0 || later.length === 0) return undefined;
-  return [...new Set(later.map(({ address }) => address))];
+  return earlier.length === 0 || areRelated(earlier, later) ? undefined : listAddresses(later);
+}
+
+/**
+ * Like `listUnrelated`, for a cluster without a backup of its deployments. A registration keeps the earlier
+ * deployments, so a logged version that has none of its predecessor's, or whose predecessor is unknown, is in doubt.
+ */
+export function listUnrelatedInLog(
+  { versions, isWhole }: LoggedDeployments,
+  current: LoggedDeployments['versions'][number],
+): string[] | undefined {
+  const logged = versions.filter(({ version }) => version <= current.version);
+  const isDoubted = [...logged, current].some(({ version, deployments }, index) => {
+    if (!areRelated(deployments, current.deployments)) return false;
+    if (index === 0) return !isWhole && logged.length > 0 && version > 1;
+    return listUnrelated(logged[index - 1]?.deployments, deployments) !== undefined;
+  });
+  return isDoubted ? listAddresses(current.deployments) : undefined;
+}
+
+function areRelated(some: readonly Registered[], others: readonly Registered[]): boolean {
+  return some.some(({ id, address }) =>
+    others.some((one) => one.id === id || (address !== '' && one.address === address)),
+  );
+}
+
+function listAddresses(deployments: readonly Registered[]): string[] | undefined {
+  return deployments.length === 0 ? undefined : [...new Set(deployments.map(({ address }) => address))];
 }
 
 export function describeUnrelated(addresses: readonly string[]): string {
   return (
-    `The deployments at ${listed(addresses)} have replaced all of the backup's. If another cluster has used this ` +
-    'metadata store, they may be that cluster’s, and calls would go to its services.'
+    `Nothing links the deployments at ${listed(addresses)} to this cluster’s earlier ones. If another cluster has ` +
+    'used this metadata store, they may be that cluster’s, and calls would go to its services.'
   );
 }

@@ -63,13 +63,14 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
     table: table.table,
     logs: chains.logs,
   });
+  const foreign = findForeignLogs(evidence);
   const read = [nodes.register, chains.register, table.register, ...epochRegisters];
   const registers = [...read, ...others(evidence, new Set(read.map(({ key }) => key)))];
   return {
     ...(identity !== undefined && { identity }),
     nodes: nodes.nodes,
     registers,
-    logs: chains.logs,
+    logs: foreign.length > 0 ? chains.logs.map((log) => ({ ...log, verdict: 'contradiction' })) : chains.logs,
     passedOver: new Set(epochs.flatMap(({ passedOver }) => passedOver?.id ?? [])),
     unknowns: listUnknowns(evidence, registers, epochs),
     problems: [
@@ -78,7 +79,7 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
       ...chains.problems,
       ...findContradictedFlags(evidence, chains.logs),
       ...olderThanLive(evidence, registers),
-      ...findForeignLogs(evidence.sets),
+      ...foreign,
     ],
   };
 }

@@ -234,7 +234,12 @@ async function assessLogs(
     ({ address }) => nodeIdAt(evidence, rebuilt.nodes, address) ?? [],
   );
   const version = store.registers.get(CHAINS)?.version;
-  const blind = rebuildSet({ ...evidence, sets: evidence.sets.filter(({ source }) => source !== 'store') });
+  // While the store has the chains, a partition that is ahead of its log is no sign that they are another cluster's.
+  const blind = rebuildSet({
+    ...evidence,
+    sets: evidence.sets.filter(({ source }) => source !== 'store'),
+    ...(version !== undefined && { replicas: [] }),
+  });
   const context = {
     nodes: rebuilt.nodes,
     backup,

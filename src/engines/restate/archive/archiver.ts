@@ -11,6 +11,7 @@ import type { HistoryWriter } from '../../../repository/restate/records/historyW
 import { findEndByRecords } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { assertOwnChains } from '../backup/registerSets.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { ArchiveClock } from './archiveClock.ts';
 import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
@@ -292,6 +293,8 @@ export class Archiver {
     view: ClusterView,
     { number, logs, ...why }: Omit<HistoryStart, 'at'> & Pick<History, 'number' | 'logs'>,
   ): Promise<Round> {
+    // With the chains of another cluster, a history would have records at wrong positions, and would mislead a rebuild.
+    await assertOwnChains(this.#context, archive.fingerprint);
     const start = { ...why, at: this.clock.now() };
     const writer = await archive.begin({ number, start, clockEpoch: 1, logs }, this.#context.random.ulid());
     if (writer === undefined) return await this.#attach(view);

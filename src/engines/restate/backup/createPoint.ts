@@ -66,7 +66,7 @@ export async function createRestatePoint(
   const clock = new ClusterClock(context);
   const tryPoint = async () => {
     // Back up first, so that an unwritable repository is detected before the logs are paused.
-    await saveSet(request, taken);
+    await saveSet({ ...request, cluster: context.cluster }, taken);
 
     const partitions = set.table?.partitions ?? [];
     const completeBase = await copyOrRefuse(() =>

@@ -10,6 +10,7 @@ import type { RegistersBackup } from '../../common/restateReports.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
+import { readNewestRegisters } from '../observe/backedUp.ts';
 import { assertOwnStore, withoutForeignRegisters } from '../observe/otherOwner.ts';
 import { mergeNewest, outdatedStore } from '../registers/cached.ts';
 
@@ -25,10 +26,13 @@ export function logsIn(set: RegisterSet): { readonly logId: string; readonly ver
 }
 
 export async function saveSet(
-  { backups }: Pick<BackedUpRestate, 'backups'>,
+  { backups, cluster }: Pick<BackedUpRestate, 'backups' | 'cluster'>,
   { owner, set: taken, source, because }: TakenSet,
 ): Promise<RegistersBackup> {
-  const set = source === 'caches' ? await withoutForeignRegisters(backups, owner.fingerprint, taken) : taken;
+  const set =
+    source === 'caches'
+      ? await withoutForeignRegisters(cluster, taken, await readNewestRegisters(backups, owner.fingerprint))
+      : taken;
   const { outcome, ref } = await backups.write(owner, set, source);
   return {
     id: idOf(ref.key),
@@ -93,6 +97,16 @@ export async function readRegisters(
   if (!isPortError(set) && set.has(NODES) && problem === undefined) return { set, source: 'store' };
   const caches = listAnswered(observed).map((node) => node.caches);
   return { set: mergeNewest(caches), source: 'caches', because: problem ?? 'it is empty' };
+}
+
+/** Throws if the nodes may be using the chains of another cluster. */
+export async function assertOwnChains(
+  { cluster, expected, backups }: BackedUpRestate,
+  fingerprint: bigint,
+): Promise<void> {
+  const { set, source } = await readRegisters(cluster, expected);
+  if (source === 'caches')
+    await withoutForeignRegisters(cluster, set, await readNewestRegisters(backups, fingerprint));
 }
 
 function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner' | 'set'> {

@@ -151,6 +151,8 @@ export class SetFollower implements BackupFollower {
     const saved = await this.#orAlarm('repositoryFailing', () => saveSet(this.#deps, taken));
     if (saved === undefined) return;
     this.alarms.clear(null, 'repositoryFailing');
+    // Only saving the caches shows that they are this cluster's.
+    this.alarms.clear(null, 'wrongCluster');
     // A node that restarts, possibly with other settings, changes this register.
     if (saved.versions[NODES] !== this.#versions.get(NODES)) this.#settingsDueAt = 0;
     this.#versions = new Map(Object.entries(saved.versions));
@@ -174,9 +176,9 @@ export class SetFollower implements BackupFollower {
   }
 
   #judge({ source, because }: TakenSet): void {
-    this.alarms.clear(null, 'wrongCluster');
     this.#metaStore = source === 'store' ? 'ok' : 'lost';
     if (source === 'store') {
+      this.alarms.clear(null, 'wrongCluster');
       this.alarms.clear(null, 'metaStoreFailing');
       return;
     }

@@ -2,22 +2,20 @@ import { createReadStream } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
-import { largest, smallest } from '../../../core/compare.ts';
 import { causeOf, ignoreDrError, isFailure, messageOf, PortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
 import type { ServiceKey } from '../../../core/restate/application/recoveredServices.ts';
-import type { StoredRecord } from '../../../core/restate/logs/records.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { RULES, SCHEMA } from '../../../core/restate/values.ts';
 import type { Repository } from '../../../repository/repository.ts';
 import { retry } from '../../../system/retry.ts';
 import type { RestateContext } from '../context.ts';
-import { decodeFacts } from '../format/envelope.ts';
 import { decodeOwner, decodeSnapshotFiles } from '../format/partitionSnapshots.ts';
 import { SERVICE_CODECS } from '../format/schemaRegister.ts';
 import { scanTable, type TableFile } from '../format/tableFile.ts';
 import { listPartitionStores, nodeDirectory } from '../nodes/dataLayout.ts';
 import { clusterMark } from '../nodes/marker.ts';
+import { readLoggedRegisters } from './loggedRegisters.ts';
 import { readNewest } from './partitionSnapshots.ts';
 
 export interface AppliedCopy {
@@ -39,8 +37,6 @@ export interface SearchScope {
 
 /** The numbers of the two registers among the variables of a partition's state machine. */
 const VARIABLES = { [SCHEMA]: 6n, [RULES]: 9n } as const;
-/** A reply has an item for each record that was filtered out, and its size limit does not count those. */
-const OFFSETS_PER_READ = 50_000n;
 /** Restate may replace a snapshot, or compact a table file, while it is being read. */
 const READING = { attempts: 3, everyMs: 500 };
 
@@ -101,37 +97,13 @@ export class AppliedSearch {
   async #onLogServer(address: string): Promise<AppliedCopy | undefined> {
     const { table, chains } = this.#scope.set;
     const { key, version } = this.#wanted;
-    for (const { logId, to: lastKey } of table?.partitions ?? []) {
-      const segments = chains?.logs.get(logId) ?? [];
-      const loglets = segments.flatMap((segment) => (segment.kind === 'replicated' ? segment.logletId : []));
-      // The record is addressed to all keys of its partition, and hardly any other record to the last key.
-      for await (const { body, createdAt } of this.#readForKey(address, loglets.toReversed(), lastKey)) {
-        const register = decodeFacts(body)?.register;
-        if (register?.key === key && register.value.version === version)
-          return { value: register.value, from: `log ${logId}`, loggedAt: createdAt };
-      }
+    for (const partition of table?.partitions ?? []) {
+      const log = { partition, segments: chains?.logs.get(partition.logId) ?? [] };
+      for await (const logged of readLoggedRegisters(this.#context.cluster, address, log))
+        if (logged.key === key && logged.value.version === version)
+          return { value: logged.value, from: `log ${partition.logId}`, loggedAt: logged.loggedAt };
     }
     return undefined;
-  }
-
-  async *#readForKey(
-    address: string,
-    loglets: readonly bigint[],
-    partitionKey: bigint,
-  ): AsyncIterable<StoredRecord> {
-    const { cluster } = this.#context;
-    for (const { logletId, trimPoint, localTail } of await cluster.copies(address, loglets))
-      for (let from = trimPoint + 1n; from < localTail; ) {
-        const to = smallest(from + OFFSETS_PER_READ, localTail) - 1n;
-        const { records, next, isFull } = await cluster.records.read(address, {
-          logletId,
-          from,
-          to,
-          partitionKey,
-        });
-        yield* records;
-        from = isFull ? largest(next, from + 1n) : to + 1n;
-      }
   }
 
   async #inSnapshots(snapshots: Repository): Promise<AppliedCopy | undefined> {

@@ -32,7 +32,7 @@ import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
 import { observeEnds } from './observeEnds.ts';
 import { logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
-import { readOtherOwner, readUnrelatedDeployments } from './otherOwner.ts';
+import { readOtherOwner } from './otherOwner.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
 import { findUnlistedSurvivors } from './unlistedSurvivors.ts';
 
@@ -151,7 +151,6 @@ export async function observeRestate(
     stored,
     signsOfLife,
     ...omitUndefined({ partitions, replicas, sequencers, defaultFeatures, backedUpEnds: extra.backedUpEnds }),
-    ...omitUndefined({ unrelatedDeployments: readUnrelatedDeployments(sets) }),
     ...(handover && { seenTails: handover.seenTails }),
     stated: extra.stated,
   };

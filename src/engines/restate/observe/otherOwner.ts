@@ -8,19 +8,23 @@ import {
   listMixedUp,
 } from '../../../core/restate/nodes/storeInUse.ts';
 import {
-  findCachedAfterBackup,
   findForeignLogs,
+  findUnconfirmed,
   listUnrelated,
+  listUnrelatedInLog,
 } from '../../../core/restate/rebuild/foreignCaches.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
-import { type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
-import type { SetBackups } from '../../../repository/restate/registerSets.ts';
+import { CHAINS, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
+import { listOf } from '../../../core/text.ts';
+import type { RestateCluster } from '../cluster.ts';
 import type { ExpectedOwner, RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
 import { listDeployments } from '../format/services.ts';
 import { mergeNewest } from '../registers/cached.ts';
 import { orUnreadable, readNewestRegisters } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
+import { readLoggedDeployments } from './loggedRegisters.ts';
+import { logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 
 /** Applies `findOtherOwner` to the nodes configuration in the store. */
 export function readOtherOwner(
@@ -55,11 +59,42 @@ export async function describeTakenStore(
   return `${describeOtherOwner(owner, name)} ${adviseOnMixedUp(mixedUp)}`;
 }
 
-/** Applies `listUnrelated` to the deployments that the nodes have cached. */
-export function readUnrelatedDeployments(sets: readonly FoundSet[]): string[] | undefined {
-  const pair = findCachedAfterBackup(SCHEMA, sets);
-  const [backedUp, cached] = [pair?.backedUp, pair?.cached].map((set) => set?.registers.get(SCHEMA));
-  return backedUp && cached && listUnrelated(listDeployments(backedUp), listDeployments(cached));
+export interface DeploymentsInDoubt {
+  readonly current: RegisterValue;
+  /** The newest version that is known to be this cluster's. */
+  readonly own: RegisterValue | undefined;
+  /** Has the partitions and their chains. */
+  readonly set: FoundSet;
+  readonly logServers: readonly string[];
+}
+
+/** Returns the addresses of the `current` deployments, unless a backup or the logs link them to this cluster. */
+export async function readUnrelated(
+  cluster: RestateCluster,
+  { current, own, set, logServers }: DeploymentsInDoubt,
+): Promise<string[] | undefined> {
+  const [earlier = [], deployments = []] = [own, current].map((one) => one && listDeployments(one));
+  if (earlier.length > 0) return listUnrelated(earlier, deployments);
+  // A node replaces its deployments only with a later version.
+  if (deployments.length === 0 || current.version === 1) return undefined;
+  const logged = await readLoggedDeployments(cluster, logServers, set);
+  return listUnrelatedInLog(logged, { version: current.version, deployments });
+}
+
+/** Applies `readUnrelated` to the deployments that only the nodes' caches have. */
+export async function readUnrelatedInCaches(
+  cluster: RestateCluster,
+  sets: readonly FoundSet[],
+  logServers: readonly string[],
+): Promise<string[] | undefined> {
+  const { cached, own } = findUnconfirmed(SCHEMA, sets) ?? {};
+  if (cached === undefined) return undefined;
+  return await readUnrelated(cluster, {
+    current: cached.value,
+    own: own?.value,
+    set: cached.set,
+    logServers,
+  });
 }
 
 /**
@@ -67,15 +102,23 @@ export function readUnrelatedDeployments(sets: readonly FoundSet[]): string[] | 
  * has them, and the chains or partitions of another cluster are refused.
  */
 export async function withoutForeignRegisters(
-  backups: SetBackups,
-  fingerprint: bigint,
+  cluster: RestateCluster,
   caches: RegisterSet,
+  backup: FoundSet | undefined,
 ): Promise<RegisterSet> {
-  const backup = await readNewestRegisters(backups, fingerprint);
-  if (backup === undefined) return caches;
-  const sets = [decodeSet('cache', 'the nodes’ caches', caches).set, backup];
-  const [problem] = findForeignLogs(sets);
+  const sets = listOf(decodeSet('cache', 'the nodes’ caches', caches).set, backup);
+  const logServers = logServersIn(await cluster.observe());
+  const running = findUnconfirmed(CHAINS, sets) && {
+    replicas: (await cluster.replicas()) ?? [],
+    sequencers: (await cluster.sequencers()) ?? [],
+    stored: await observeLoglets(cluster, logServers, { known: logletsIn(sets), isWhole: false }),
+  };
+  const [problem] = findForeignLogs({ sets, stored: new Map(), ...running });
   if (problem !== undefined) throw refusal('E_WRONG_CLUSTER', { message: problem.message });
-  const own = readUnrelatedDeployments(sets) && backup.registers.get(SCHEMA);
-  return own ? new Map([...caches, [SCHEMA, own]]) : caches;
+  if ((await readUnrelatedInCaches(cluster, sets, logServers)) === undefined) return caches;
+  const own = new Map(caches);
+  const backedUp = backup?.registers.get(SCHEMA);
+  if (backedUp === undefined) own.delete(SCHEMA);
+  else own.set(SCHEMA, backedUp);
+  return own;
 }

@@ -10,7 +10,6 @@ import {
   type ServiceKey,
 } from '../../../core/restate/application/recoveredServices.ts';
 import { listAnswered, type ReplicaStatus } from '../../../core/restate/evidence.ts';
-import { listUnrelated } from '../../../core/restate/rebuild/foreignCaches.ts';
 import type { SetEvidence } from '../../../core/restate/rebuild/setEvidence.ts';
 import { findWithheld } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { FIRST_GUESS, guessedVersion, versionAbove } from '../../../core/restate/sets.ts';
@@ -29,13 +28,13 @@ import {
   mergeSchemas,
 } from '../format/mergeServices.ts';
 import { decodeSchema, emptySchema, SERVICE_CODECS } from '../format/schemaRegister.ts';
-import { listDeployments } from '../format/services.ts';
 import { withPaused } from '../format/subscriptions.ts';
 import { RETRYING } from '../registers/patch.ts';
 import { type AppliedCopy, AppliedSearch, type SearchScope } from './appliedServices.ts';
 import { completeJsonSchemas } from './backedUpSchemas.ts';
 import { mayHaveCaughtUp } from './ignoredServices.ts';
 import { listPinnedToLostDeployments } from './invocations.ts';
+import { readUnrelated } from './otherOwner.ts';
 
 export interface ServicesRequest {
   /** The partitions that answer calls, or that this machine could not call. */
@@ -181,8 +180,10 @@ async function planRegister(
       return { before, result: { key, outcome: 'unchecked', detail, isOnlyCopy: true } };
     return change(key === RULES ? mergeRuleBooks(stored, {}, version) : stored, { outcome: 'lost', detail });
   }
+  const mayBeForeign = key === SCHEMA && !rival && (withheld ?? listEntryNames(stored).length === 0);
   const unrelated =
-    withheld && !rival && listUnrelated(listDeployments(withheld), listDeployments(copy.value));
+    mayBeForeign &&
+    (await readUnrelated(cluster, { ...input, current: copy.value, own: withheld ?? register }));
   if (unrelated && !input.mayDiscard.includes(key))
     return { before, result: { key, outcome: 'unchecked', unrelated } };
   const owner = { backups, fingerprint: input.set.nodes?.fingerprint ?? 0n };

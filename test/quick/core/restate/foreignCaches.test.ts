@@ -1,15 +1,13 @@
 import { expect, test } from 'vitest';
+import { listUnrelatedInLog } from '../../../../src/core/restate/rebuild/foreignCaches.ts';
 import { PARTITIONS, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { emptySchema } from '../../../../src/engines/restate/format/schemaRegister.ts';
 import {
-  readUnrelatedDeployments,
+  readUnrelatedInCaches,
   withoutForeignRegisters,
 } from '../../../../src/engines/restate/observe/otherOwner.ts';
-import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
-import { MemoryRepository } from '../../../support/memory/repository.ts';
-import { realClock } from '../../../support/realClock.ts';
-import { FINGERPRINT, found, segment } from '../../../support/restate/evidence.ts';
+import { everywhere, found, segment } from '../../../support/restate/evidence.ts';
 import { rebuilt } from './rebuilt.ts';
 
 const ANOTHER_CLUSTER = 'metadata of another cluster';
@@ -40,6 +38,84 @@ test('a rebuild refuses a cached table with another number of partitions than th
   expect(verdict).not.toBe('proven');
 });
 
+test.each([
+  ['has another base', [segment(0, 0, 1n), segment(0, 2, 3n)], true],
+  ['continues before its base', [segment(0, 0, 1n), segment(0, 3, 3n)], true],
+  ['was empty, and has been replaced', [segment(0, 0, 1n), segment(0, 3, 50n)], false],
+])('a cached chain in which the last segment of the backup %s', (_, segments, isRefused) => {
+  const { says } = rebuilt({
+    sets: [
+      found('cache', 'the cache of n1', { version: 9, chains: new Map([[0, segments]]) }),
+      found('backup', 'backup 1', { chains: new Map([[0, [segment(0, 0, 1n), segment(0, 2, 50n)]]]) }),
+    ],
+  });
+  expect(says.includes(ANOTHER_CLUSTER)).toBe(isRefused);
+});
+
+const MOVED_ON = found('cache', 'the cache of n1', {
+  version: 9,
+  chains: new Map([[0, [segment(0, 0, 1n), segment(0, 1, 3n)]]]),
+});
+const appliedTo = (appliedLsn: bigint) => [
+  { partitionId: 0, node: { id: 1, generation: 1 }, leads: true, replay: 'active', appliedLsn },
+];
+
+test.each([
+  ['without a backup', []],
+  ['with a backup', [found('backup', 'backup 1')]],
+  ['over an old copy of the store', [found('store', 'the store')]],
+])('a cached chain that has left a loglet which was never sealed is refused %s', (_, others) => {
+  const { says, logs } = rebuilt({ sets: [MOVED_ON, ...others], stored: everywhere({ 0: ['open 90/90'] }) });
+  expect(says).toContain('Log 0 has left segment 0 in the cache of n1, but no log-server has sealed');
+  expect(logs.map(({ verdict }) => verdict)).toEqual(['contradiction']);
+});
+
+test.each([
+  ['one log-server has missed the seal', { stored: everywhere({ 0: ['open 3/3'] }, [1]) }],
+  ['a competing seal has found more records', { stored: everywhere({ 0: ['sealed 9/9'] }) }],
+  [
+    'the partition is at the end',
+    { stored: everywhere({ 0: ['sealed 3/3', 'open 9/9'] }), replicas: appliedTo(10n) },
+  ],
+  [
+    'an unreachable node may have the rest',
+    { stored: everywhere({ 0: ['sealed 3/3', 'open 9/9'] }, [1]), replicas: appliedTo(11n) },
+  ],
+])('a cached chain is not doubted if %s', (_, evidence) => {
+  expect(rebuilt({ sets: [MOVED_ON], ...evidence }).says).not.toContain(ANOTHER_CLUSTER);
+});
+
+test('a cached chain is refused if a partition has applied records beyond its end', () => {
+  const stored = everywhere({ 0: ['sealed 90/90', 'open 9/9'] });
+  expect(rebuilt({ sets: [MOVED_ON], stored, replicas: appliedTo(97n) }).says).toContain(
+    'Partition 0 has applied record 97, but its log ends at 11',
+  );
+});
+
+const toDeployments = (ids: string[]) => ids.map((id) => ({ id, address: `http://${id}/` }));
+
+test.each([
+  ['one release after another', [['a'], ['a', 'b'], ['b']], true, false],
+  ['a removal, and then a registration', [['a'], [], ['b']], true, false],
+  ['a replacement of all deployments', [['a'], ['x', 'y']], true, true],
+  ['such a replacement, and a later registration', [['a'], ['x'], ['x', 'y']], true, true],
+  ['such a replacement that was undone', [['a'], ['x'], ['x', 'b'], ['b']], true, false],
+  ['a first version that has several deployments', [undefined, ['a', 'b']], true, false],
+  ['a version whose predecessor was trimmed', [undefined, ['a', 'b']], false, true],
+  ['the first version after trimmed records', [['a'], ['a', 'b']], false, false],
+])('without a backup, a log with %s', (_, history, isWhole, isDoubted) => {
+  const versions = history.flatMap((ids, index) =>
+    ids ? { version: index + 1, deployments: toDeployments(ids) } : [],
+  );
+  const current = versions.at(-1);
+  expect(listUnrelatedInLog({ versions, isWhole }, current)).toEqual(
+    isDoubted ? current.deployments.map(({ address }) => address) : undefined,
+  );
+});
+
+/** A cluster whose log-servers do not answer. */
+const SILENT = { observe: async () => [], replicas: async () => [], sequencers: async () => [] };
+
 function withDeployments(source, version: number, ids: string[]) {
   const deployments_v2 = ids.map((id) => ({ id, ty: { Http: { address: `http://${id}/` } }, services: [] }));
   const bytes = encodeFlexbuffers({ ...emptySchema(version), deployments_v2 });
@@ -51,24 +127,24 @@ test.each([
   ['have replaced all of the backup’s', ['shop'], ['staging'], ['http://staging/']],
   ['continue the backup’s', ['shop'], ['shop', 'shop2'], undefined],
   ['are the first ones', [], ['shop'], undefined],
-])('cached deployments that %s', (_, backedUp, cached, doubted) => {
+])('cached deployments that %s', async (_, backedUp, cached, doubted) => {
   const sets = [withDeployments('cache', 5, cached), withDeployments('backup', 2, backedUp)];
-  const unrelatedDeployments = readUnrelatedDeployments(sets);
+  const unrelatedDeployments = await readUnrelatedInCaches(SILENT, sets, []);
   expect(unrelatedDeployments).toEqual(doubted);
   const doubt = rebuilt({ sets, unrelatedDeployments }).unknowns.find(
     ({ code }) => code === 'SERVICES_OWNER',
   );
   expect(doubt?.guessed).toBe(doubted && true);
-  expect(readUnrelatedDeployments([...sets, withDeployments('store', 5, cached)])).toBeUndefined();
+  expect(
+    await readUnrelatedInCaches(SILENT, [...sets, withDeployments('store', 5, cached)], []),
+  ).toBeUndefined();
 });
 
 test('a backup of the caches keeps the deployments that unrelated ones have replaced', async () => {
-  const backups = new SetBackups({ repository: new MemoryRepository(), clock: realClock, writtenBy: 'test' });
-  const [own, next, staging] = [['shop'], ['shop', 'shop2'], ['staging']].map(
-    (ids, index) => withDeployments('cache', index + 2, ids).registers,
-  );
-  await backups.write({ name: 'lab', fingerprint: FINGERPRINT }, own, 'store');
-  const saved = async (caches) =>
-    (await withoutForeignRegisters(backups, FINGERPRINT, caches)).get(SCHEMA).version;
-  expect([await saved(next), await saved(staging)]).toEqual([3, 2]);
+  const saved = async (ids) => {
+    const caches = withDeployments('cache', 3, ids).registers;
+    return (await withoutForeignRegisters(SILENT, caches, withDeployments('backup', 2, ['shop']))).get(SCHEMA)
+      .version;
+  };
+  expect([await saved(['shop', 'shop2']), await saved(['staging'])]).toEqual([3, 2]);
 });

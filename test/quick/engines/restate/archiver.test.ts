@@ -3,6 +3,7 @@ import { PortError } from '../../../../src/core/errors.ts';
 import { hold } from '../../../../src/core/restate/nodes/inspection.ts';
 import { archiveNow } from '../../../../src/engines/restate/archive/archiveNow.ts';
 import { Setup } from '../../../support/restate/archiverSetup.ts';
+import { segment } from '../../../support/restate/evidence.ts';
 import type { SimulatedLogs } from '../../../support/restate/simulatedLogs.ts';
 import { keysWith } from '../../../support/restateRecords.ts';
 
@@ -154,6 +155,16 @@ test.each([
     expect(await setup.archived(0, 1)).toEqual(old);
     expect(await setup.archived(0, 2)).toEqual(setup.logs.committed(0));
   }
+});
+
+test.each([
+  ['fewer', 3n],
+  ['more', 30n],
+])('does not follow the chains of another cluster that has %s records', async (_, base) => {
+  const setup = await Setup.begun();
+  setup.logs.setChain(0, [segment(0, 0, 1n), segment(0, 2, base)]);
+  await expect(setup.catchUp()).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
+  expect(await setup.archive.listNumbers()).toEqual([1]);
 });
 
 test('a paused follower resumes in the history of the other follower, instead of reporting a gap or starting its own', async () => {

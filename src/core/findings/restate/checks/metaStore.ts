@@ -6,6 +6,7 @@ import { copiesIn } from '../../../restate/logs/endLog.ts';
 import { awaitsMembership } from '../../../restate/logs/workingCopies.ts';
 import { findHeldLogs } from '../../../restate/nodes/inspection.ts';
 import { lacksMetadataServers, NO_METADATA_SERVERS } from '../../../restate/nodes/unlistedNodes.ts';
+import { findForeignLogs } from '../../../restate/rebuild/foreignCaches.ts';
 import { type FoundSet, newestCopy } from '../../../restate/sets.ts';
 import { type ClusterNode, NODES, SCHEMA, toServerId } from '../../../restate/values.ts';
 import { inflect, listed, listOf, plural } from '../../../text.ts';
@@ -48,8 +49,9 @@ const metaStoreLost: Check<RestateState> = (state) => {
   const from =
     remembering.length === 0
       ? 'No reachable node has its registers in memory. They can be rebuilt from the log-servers and a backup.'
-      : `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} ` +
-        `its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`;
+      : (findForeignLogs(state.evidence)[0]?.message ??
+        `${listed(remembering.map(({ id }) => id))} still ${inflect(remembering.length, 'has', 'have')} ` +
+          `its registers in memory, so do not restart ${inflect(remembering.length, 'it', 'them')}.`);
   return {
     code: 'METASTORE_LOST',
     ...playbookFor(metaStore.kind, remembering.length > 0),
