@@ -2,7 +2,7 @@ import { consentFlags, flagsText } from '../core/commandLine.ts';
 import { grouped } from '../core/compare.ts';
 import { missingFlags } from '../core/consent.ts';
 import { decodeLogStep, describeBriefly } from '../core/logSteps.ts';
-import { capital, listOf, logsText, plural, truncateLines } from '../core/text.ts';
+import { capital, inflect, listed, listOf, logsText, plural, truncateLines } from '../core/text.ts';
 import type { Decision, Plan, PlanAction } from './plan.ts';
 
 /** The label of each severity, shared by all output. */
@@ -159,3 +159,11 @@ export function withTarget(text: string, target: string): string {
 /** The way without loss if servers answer, but with a new disk or an older copy of their data. */
 export const RETURN_TO_DISKS =
   'if the disks with the missing entries still exist, start their servers with them, and plan again.';
+
+/** Nothing in the repository distinguishes a rehearsal from a real restore, so the operator confirms this statement. */
+export function describeReplacement(clusters: readonly string[]): string {
+  return (
+    `REPLACES: ${inflect(clusters.length, 'cluster')} ${listed(clusters)}. Later restores will use the backups of the restored cluster. ` +
+    'For a rehearsal, pass --as-copy.'
+  );
+}

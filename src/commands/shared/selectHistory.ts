@@ -16,7 +16,7 @@ export async function selectHistory(
     message: `Several clusters have backups in this repository:\n${lines.join('\n')}\nWhich one were your applications using?`,
     choices: histories.map(({ clusterId, name }, index) => ({
       value: clusterId,
-      title: `${index + 1}. ${name}`,
+      title: `${index + 1}. ${name} (${clusterId})`,
     })),
     explanation:
       'Only the entries of the chosen cluster are restored. The backups of the others are not changed.',

@@ -26,6 +26,7 @@ test('without any option, a backup brings back every payment after the loss of e
   expect((await cli.must(0, 'backups', 'verify')).stderr).toContain('reading the data');
 
   await cli.must(0, 'sandbox', 'wipe', 'n1');
-  await cli.must(0, 'restore', '--to', 'latest', '--apply', '--yes');
+  const { stdout, stderr } = await cli.must(0, 'restore', '--to', 'latest', '--apply', '--yes');
+  expect(stdout + stderr).toMatch(/REPLACES: cluster \d+\./);
   await sandbox.check();
 });

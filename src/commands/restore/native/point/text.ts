@@ -6,7 +6,6 @@ import { describeIncomplete } from '../../../../core/native/incompleteMoment.ts'
 import { describeLogGaps } from '../../../../core/native/restorePoint.ts';
 import { exportLaterCommand, type RestoreState } from '../../../../core/native/restoreState.ts';
 import {
-  inflect,
   listed,
   listOf,
   logsText,
@@ -16,7 +15,7 @@ import {
   truncateLines,
 } from '../../../../core/text.ts';
 import type { PlanAction } from '../../../../plans/plan.ts';
-import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
+import { describeReplacement, endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { timingText } from '../timing.ts';
 import { orderText } from './order.ts';
 import type { PlannedPoint, RestorePointPlan } from './schema.ts';
@@ -74,10 +73,7 @@ export function roleText({ replaces, cluster, point }: RestorePointPlan): string
   const clusters = replaces.map(({ clusterId, lastAt }) =>
     lastAt === 0 ? clusterId : `${clusterId} (last moment ${momentText(lastAt)})`,
   );
-  return (
-    `REPLACES: ${inflect(clusters.length, 'cluster')} ${listed(clusters)}. Later restores will use the backups of the restored cluster. ` +
-    'For a rehearsal, pass --as-copy.'
-  );
+  return describeReplacement(clusters);
 }
 
 export function cutTitle(point: PlannedPoint): string {

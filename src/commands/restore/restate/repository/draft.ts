@@ -254,7 +254,7 @@ export function draftRestoreCluster(
       ...unread,
       copy === undefined &&
         sourceName !== request.cluster.name &&
-        `The new cluster is not named ${sourceName}, so it does not replace that cluster. ` +
+        `${RENAMED} ${sourceName}, so it does not replace that cluster. ` +
           'Unlike a copy made with --as-copy, it calls the same deployments.',
       ...describeReplayedEdits(replayedEdits, selection.at),
       producers.length > 0 && PRODUCERS_WOULD_SKIP,
@@ -266,6 +266,8 @@ export function draftRestoreCluster(
     assumptions: listAssumptions(selection, target, request),
   };
 }
+
+export const RENAMED = 'The new cluster is not named';
 
 export function describeReplayedEdits(edits: readonly ReplayedEdit[], at: number): string[] {
   return [...grouped(edits, ({ service }) => service)].map(([service, objects]) => {

@@ -15,9 +15,9 @@ import { formatReplication } from '../../../../core/restate/values.ts';
 import { durationText, listOf, plural, truncateLines } from '../../../../core/text.ts';
 import { HAS_LATER_WORK } from '../../../../engines/restate/moments/select.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
-import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
+import { describeReplacement, endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import { bytesText } from '../../../../system/progress.ts';
-import { describeReplayedEdits, type RestoreClusterPlan, type RestoredCluster } from './draft.ts';
+import { describeReplayedEdits, RENAMED, type RestoreClusterPlan, type RestoredCluster } from './draft.ts';
 
 const PROOFS = {
   barrier: 'proven. All logs were paused at this cut.',
@@ -47,6 +47,9 @@ export function restoreClusterText(
     nearestProven !== undefined &&
       `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
         `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
+    !plan.copy &&
+      !plan.problems.some((problem) => problem.startsWith(RENAMED)) &&
+      describeReplacement([plan.replaces ?? plan.cluster.id]),
     plan.replaces !== undefined &&
       `The configuration names cluster ${plan.cluster.id}, but the restored cluster replaces cluster ${plan.replaces}.`,
     source.fingerprint !== plan.cluster.id && `The data is that of cluster ${source.fingerprint}.`,
