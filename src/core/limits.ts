@@ -51,7 +51,7 @@ export const INPUT_LIMITS = {
   /** The longest line that an entry can need, with both its escaped text and its base64. */
   exportedLineBytes: 8 * LIMITS.entryBytes,
   /** The largest reply is a chain as plain JSON. A client that refuses more stays within 512 MB. */
-  replyBytes: 384 * MIB,
+  replyBytes: 288 * MIB,
   /** The replies to a batch of MetaStore calls hold up to 500 chains. Larger ones are read one at a time. */
   batchReplyBytes: 32 * MIB,
   /** A reply of Kubernetes, or the reply to an upload to Google Cloud Storage. */

@@ -2,6 +2,7 @@ import { sumBy } from '../core/compare.ts';
 import type { Entry } from '../core/native/chain.ts';
 import { MIB } from '../core/quantities.ts';
 import { Semaphore } from './concurrency.ts';
+import { type WholeRead, WholeReads } from './wholeReads.ts';
 
 /**
  * The shares of the usual limit of 1,024 open files. The rest is left for the MetaStore, the state directory and Node.
@@ -25,7 +26,9 @@ const LONG_TASKS_BYTES = 3 * TASK_BYTES;
  * The shares of a command's 500 MB. The rest is left for Node, for the names of objects, and for garbage that is not
  * collected yet.
  */
-export const MEMORY_BYTES: Readonly<Record<'tasks' | 'toServers' | 'toRepository' | 'readByPlan', number>> = {
+export const MEMORY_BYTES: Readonly<
+  Record<'tasks' | 'toServers' | 'toRepository' | 'readByPlan' | 'wholeReads', number>
+> = {
   tasks: LONG_TASKS_BYTES + TASK_BYTES,
   /** The entries that are under way to servers. */
   toServers: 24 * MIB,
@@ -33,6 +36,8 @@ export const MEMORY_BYTES: Readonly<Record<'tasks' | 'toServers' | 'toRepository
   toRepository: 36 * MIB,
   /** The objects that the plan of a restore has read, and keeps so that the apply need not download them again. */
   readByPlan: 64 * MIB,
+  /** The files, objects and replies that are arriving, unless a task has counted them. */
+  wholeReads: 32 * MIB,
 };
 /** A record of Restate can be larger than the whole budget. */
 const LARGE_OBJECT_BYTES = 16 * MIB;
@@ -53,6 +58,7 @@ export class Budget {
   readonly #longTasks = new Semaphore(LONG_TASKS_BYTES);
   readonly #uploads = new Semaphore(MEMORY_BYTES.toRepository);
   readonly #files = new Semaphore(OPEN_FILES.directories);
+  readonly #wholeReads = new WholeReads(MEMORY_BYTES.wholeReads);
   /** The reads whose entries are not counted yet. Each may return one entry of the greatest size. */
   readonly #firstReads = new Semaphore(8);
 
@@ -116,7 +122,12 @@ export class Budget {
     return this.#uploads.enter(bytes);
   }
 
-  /** Runs a task that has one file open at a time. It must not wait for any other part of the budget. */
+  /** Begins to count a file, an object or a reply as it arrives. A task may do this while it holds memory or a file. */
+  beginRead(): WholeRead {
+    return this.#wholeReads.begin();
+  }
+
+  /** Runs a task that has one file open at a time. Except in `beginRead`, it must not wait for the budget. */
   takeFile<T>(work: () => Promise<T>): Promise<T> {
     return this.#files.take(work);
   }

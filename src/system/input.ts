@@ -5,7 +5,7 @@ import { TextDecoder } from 'node:util';
 import { JsonGauge } from '../core/codec/json.ts';
 import { INPUT_LIMITS, OverLimit, tooLarge } from '../core/limits.ts';
 import { MIB } from '../core/quantities.ts';
-import { Semaphore } from './concurrency.ts';
+import { MEMORY_BYTES, processBudget } from './budget.ts';
 
 /**
  * The only reader of whole files and of whole replies. A mistyped path may name a database or a device, and a
@@ -13,49 +13,53 @@ import { Semaphore } from './concurrency.ts';
  */
 
 interface Bounds {
-  readonly limit: number;
+  /** It may depend on the headers of a reply, which are known by its first chunk. */
+  readonly limit: number | (() => number);
   readonly subject: string;
   /** Restarts the timeout that ends the stream if it stalls. */
   readonly progress?: () => void;
-  /** The size that the stream is known to have, or 0. */
-  readonly knownBytes?: () => number;
+  /** Called when the stream has to wait for memory. */
+  readonly onPause?: (() => void) | undefined;
+  /** The size that the stream declares, or 0. */
+  readonly declaredBytes?: () => number;
+  /** Up to this size, the caller's task has counted the stream in the budget. */
+  readonly countedBytes?: () => number;
 }
 
-/** Only one stream at a time may grow beyond this, because the limits of parallel streams would add up. */
-const SMALL_STREAM_BYTES = 2 * MIB;
-const largeStreams = new Semaphore(1);
-/** A stream that waits for its turn has not stalled, so it reports progress this often. */
-const WAITING_PROGRESS_MS = 100;
-
 /**
- * Collects a stream, and ends it at the limit. Large streams of unknown size take turns, and back-pressure pauses
- * the others. A stream without `progress` takes no turn, because it could stall and keep the turn forever.
+ * Collects a stream, and ends it at the limit. While the budget has no room, back-pressure pauses the stream. A
+ * stream without `progress` is not counted, because it could stall and keep its memory forever.
  */
 export async function collectChunks(
   chunks: AsyncIterable<unknown>,
-  { limit, subject, progress, knownBytes = () => 0 }: Bounds,
+  { limit, subject, progress, onPause, declaredBytes = () => 0, countedBytes = () => 0 }: Bounds,
 ): Promise<Buffer[]> {
+  const read = processBudget.beginRead();
   const collected: Buffer[] = [];
   let bytes = 0;
-  let endTurn: (() => void) | undefined;
+  // A very large stream fills one buffer, because joining its chunks would take twice the memory.
+  let whole: Buffer | undefined;
+  let filled = 0;
   try {
     for await (const chunk of chunks as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (Math.max(bytes, knownBytes()) > limit) throw tooLarge(limit, subject);
-      collected.push(chunk);
-      if (progress && bytes > Math.max(SMALL_STREAM_BYTES, knownBytes()))
-        endTurn ??= await waitForTurn(progress);
+      const size = Math.max(bytes, declaredBytes());
+      const most = typeof limit === 'number' ? limit : limit();
+      if (size > most) throw tooLarge(most, subject);
+      const pause = progress && size > countedBytes() ? read.reserve(size, progress) : undefined;
+      if (pause !== undefined) {
+        onPause?.();
+        await pause;
+      }
+      if (bytes === chunk.length && size > MEMORY_BYTES.wholeReads) whole = Buffer.allocUnsafeSlow(size);
+      if (whole !== undefined && bytes <= whole.length) filled += chunk.copy(whole, filled);
+      else collected.push(chunk);
       progress?.();
     }
-    return collected;
+    return whole === undefined ? collected : [whole.subarray(0, filled), ...collected];
   } finally {
-    endTurn?.();
+    read.end();
   }
-}
-
-function waitForTurn(progress: () => void): Promise<() => void> {
-  const timer = setInterval(progress, WAITING_PROGRESS_MS);
-  return largeStreams.enter(1).finally(() => clearInterval(timer));
 }
 
 export async function readReplyText(body: AsyncIterable<unknown>): Promise<string> {
@@ -99,6 +103,7 @@ const MOST_READ_BYTES = 1024 * MIB;
 
 export async function readBytes(path: string, limit: number = INPUT_LIMITS.textBytes): Promise<Buffer> {
   const file = await open(path);
+  const read = processBudget.beginRead();
   try {
     const { size } = await file.stat();
     if (size > limit) throw tooLarge(limit, path);
@@ -106,6 +111,7 @@ export async function readBytes(path: string, limit: number = INPUT_LIMITS.textB
       const bounds = { limit: Math.min(limit, INPUT_LIMITS.pipeBytes), subject: path };
       return Buffer.concat(await collectChunks(readToEnd(file), bounds));
     }
+    await read.reserve(size);
     const bytes = Buffer.allocUnsafeSlow(size);
     let length = 0;
     while (length < size) {
@@ -115,7 +121,7 @@ export async function readBytes(path: string, limit: number = INPUT_LIMITS.textB
     }
     return bytes.subarray(0, length);
   } finally {
-    await file.close();
+    await file.close().finally(read.end);
   }
 }
 

@@ -1,8 +1,10 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { Agent, buildConnector, type Dispatcher } from 'undici';
 import { omitUndefined } from '../../core/compare.ts';
 import { DrError, isFailure, PortError } from '../../core/errors.ts';
 import { INPUT_LIMITS, tooLarge } from '../../core/limits.ts';
+import { processBudget, TASK_BYTES } from '../../system/budget.ts';
 import {
   errorCodes,
   explainClosedConnection,
@@ -118,10 +120,13 @@ export class Connection {
   ask(call: Call, withinMs?: number, watch?: Watch): Promise<Reply> {
     let timer: NodeJS.Timeout | undefined;
     const stopWatching = watch?.(() => timer?.refresh());
+    const read = processBudget.beginRead();
     return new Promise<Reply>((resolve, reject) => {
       const chunks: Buffer[] = [];
       const limit = call.replyBytes ?? INPUT_LIMITS.replyBytes;
       let bytes = 0;
+      let declaredBytes = 0;
+      let mayPause = false;
       let status = 0;
       let sending: Dispatcher.DispatchController | undefined;
       let late: Error | undefined;
@@ -137,20 +142,30 @@ export class Connection {
           sending = controller;
           if (late !== undefined) controller.abort(late);
         },
-        onResponseStart: (_, statusCode) => {
+        onResponseStart: (_, statusCode, headers) => {
+          declaredBytes = Number(headers['content-length']) || 0;
+          mayPause = staysOpen(headers);
           this.#hasAnswered = true;
           status = statusCode;
         },
         onResponseData: (controller, chunk) => {
           timer?.refresh();
           bytes += chunk.length;
-          if (bytes > limit) controller.abort(tooLarge(limit, 'The reply'));
-          else chunks.push(chunk);
+          const size = Math.max(bytes, declaredBytes);
+          if (size > limit) return controller.abort(tooLarge(limit, 'The reply'));
+          chunks.push(chunk);
+          // The task that reads entries has counted them.
+          if (!mayPause || size <= Math.min(declaredBytes, TASK_BYTES)) return;
+          const pause = read.reserve(size, () => timer?.refresh());
+          if (pause === undefined) return;
+          controller.pause();
+          void pause.then(() => controller.resume());
         },
         onResponseEnd: () => resolve({ status, body: Buffer.concat(chunks) }),
         onResponseError: (_, error) => reject(this.#explainHangUp(call, error)),
       });
     }).finally(() => {
+      read.end();
       stopWatching?.();
       clearTimeout(timer);
     });
@@ -192,6 +207,15 @@ export class Connection {
   async close(): Promise<void> {
     await this.#agent.destroy();
   }
+}
+
+/** Whether the server keeps the connection after this reply. undici crashes if any other ends while it is paused. */
+function staysOpen(headers: IncomingHttpHeaders): boolean {
+  const connection = String(headers.connection).toLowerCase();
+  if (connection.includes('close')) return false;
+  return (
+    headers['transfer-encoding'] === 'chunked' || (connection === 'keep-alive' && 'content-length' in headers)
+  );
 }
 
 /**

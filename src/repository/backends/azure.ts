@@ -10,6 +10,7 @@ import {
 import { omitUndefined } from '../../core/compare.ts';
 import { messageOf, PortError } from '../../core/errors.ts';
 import { listOf } from '../../core/text.ts';
+import { joinBuffers } from '../../system/buffers.ts';
 import { filesNow } from '../../system/files.ts';
 import { readXmlReply } from '../../system/input.ts';
 import { errorCodes, isOverheard } from '../../system/network.ts';
@@ -185,7 +186,7 @@ class AzureClient implements BucketClient {
         .getBlobClient(name)
         .download(range?.from, range?.length, { abortSignal: attempt.signal, maxRetryRequests: 0 });
       if (body === undefined) throw new Error('the response has no body');
-      return Buffer.concat(await readChunks(body, attempt, () => contentLength));
+      return joinBuffers(await readChunks(body, attempt, () => contentLength));
     });
   }
 

@@ -1,5 +1,6 @@
 import { Readable } from 'node:stream';
-import { INPUT_LIMITS, OverLimit } from '../../core/limits.ts';
+import { INPUT_LIMITS, OverLimit, tooLarge } from '../../core/limits.ts';
+import { TASK_BYTES } from '../../system/budget.ts';
 import { collectChunks } from '../../system/input.ts';
 import type { SizeLimit } from './sizeLimit.ts';
 
@@ -9,6 +10,8 @@ export interface Attempt {
   readonly timeoutMs: number;
   /** Present if the request downloads an object. */
   readonly sizeLimit?: SizeLimit;
+  /** Called when a download has to wait for memory. */
+  readonly onPause?: () => void;
   /** Restarts the timeout. The next progress is due within `withinMs`, by default `timeoutMs`. */
   progress(withinMs?: number): void;
 }
@@ -52,13 +55,24 @@ export async function withTimeout<T>(
  */
 export function readChunks(
   body: AsyncIterable<unknown>,
-  { progress, sizeLimit }: Attempt,
-  declaredBytes: () => number,
+  { progress, sizeLimit, onPause }: Attempt,
+  readLength: () => number,
 ): Promise<Buffer[]> {
-  const [limit, subject] = [sizeLimit?.storedBytes ?? INPUT_LIMITS.objectBytes, 'The object'];
-  const knownBytes = (): number => declaredBytes() || (sizeLimit?.isStated ? limit : 0);
-  return collectChunks(body, { limit, subject, progress, knownBytes }).catch((error: unknown) => {
-    throw error instanceof OverLimit && sizeLimit !== undefined ? sizeLimit.refuse() : error;
+  const { storedBytes = INPUT_LIMITS.objectBytes, isStated, isDocument } = sizeLimit ?? {};
+  const { replyBytes } = INPUT_LIMITS;
+  const declaredBytes = (): number => readLength() || 0;
+  // A document without a declared length is in memory before it is refused, so it has the limit of a reply.
+  const isReply = (): boolean => isDocument === true && declaredBytes() === 0 && storedBytes > replyBytes;
+  const countedBytes = (): number => {
+    if (isStated) return storedBytes;
+    return isDocument ? 0 : Math.min(declaredBytes(), TASK_BYTES);
+  };
+  const limit = (): number => (isReply() ? replyBytes : storedBytes);
+  const bounds = { limit, subject: 'The object', progress, onPause, declaredBytes, countedBytes };
+  return collectChunks(body, bounds).catch((error: unknown) => {
+    if (!(error instanceof OverLimit)) throw error;
+    // Such a reply does not prove that the object is damaged.
+    throw isReply() ? tooLarge(replyBytes, 'The reply') : (sizeLimit?.refuse() ?? error);
   });
 }
 

@@ -8,11 +8,15 @@ export interface SizeLimit {
   readonly storedBytes: number;
   /** Whether the limit follows from the size that the object's name states. */
   readonly isStated: boolean;
+  /** Whether it is a JSON document. No task counts these in the budget, because most are tiny. */
+  readonly isDocument: boolean;
   /** An object of that size is damaged, because no writer stores one under this name. */
   refuse(): PortError;
 }
 
 const { smallObjectBytes, mediumObjectBytes, textBytes, objectBytes } = INPUT_LIMITS;
+
+const DOCUMENT = /\.(json|restore|inherited)$/;
 
 /**
  * The limit on the content, by the first pattern that matches the key. The patterns include the folders, because a
@@ -27,7 +31,7 @@ const CONTENT_BYTES: readonly (readonly [RegExp, number])[] = [
   [/^restate-bases\/\d+\/unread\//, mediumObjectBytes],
   [/^restate-records\/.*\.json$/, mediumObjectBytes],
   [/\.(batch|index)$/, INPUT_LIMITS.inflatedBatchBytes],
-  [/\.(json|restore|inherited)$/, textBytes],
+  [DOCUMENT, textBytes],
   [/\.(chunk|records)$/, INPUT_LIMITS.inflatedRecordsBytes],
 ];
 
@@ -47,7 +51,7 @@ export function findSizeLimit(name: string): SizeLimit {
     return new PortError('corrupt', { subject: `read ${key}`, message });
   };
   const storedBytes = Math.min(addOverhead(Number(stated ?? contentBytes)), objectBytes);
-  return { storedBytes, isStated: stated !== undefined, refuse };
+  return { storedBytes, isStated: stated !== undefined, isDocument: DOCUMENT.test(key), refuse };
 }
 
 /** Leaves ample room for a signature, for the header and the tags of `age`, and for data that does not deflate. */

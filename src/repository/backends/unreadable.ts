@@ -53,11 +53,15 @@ async function tryDownload<T>(
   let isSuspect = false;
   const watched = async (one: Attempt): Promise<T> => {
     isSuspect = false;
+    let wasPaused = false;
+    const onPause = (): void => {
+      wasPaused = true;
+    };
     try {
-      return await request({ ...one, sizeLimit: findSizeLimit(key) });
+      return await request({ ...one, sizeLimit: findSizeLimit(key), onPause });
     } catch (error) {
-      // An attempt that timed out was aborted by this client.
-      if (!one.signal.aborted) isSuspect = mayBeDamage(client.describe(error));
+      // An attempt that timed out was aborted by this client. A store may close a connection that this client paused.
+      if (!one.signal.aborted && !wasPaused) isSuspect = mayBeDamage(client.describe(error));
       throw error;
     }
   };

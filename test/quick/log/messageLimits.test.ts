@@ -34,7 +34,7 @@ test('a ZooKeeper client does not wait for a reply that declares too many bytes'
     { host: '127.0.0.1', port },
     { auth: undefined, tls: undefined },
   );
-  await expect(connection.ready).rejects.toThrow('larger than 384 MiB');
+  await expect(connection.ready).rejects.toThrow('larger than 288 MiB');
 });
 
 /** Opens a MetaStore whose server has no chain, and answers every batch with too many bytes. */

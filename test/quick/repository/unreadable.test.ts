@@ -8,7 +8,7 @@ const answer = (name: string, status: number) => ({ name, status, message: 'fail
 const NAMES = ['data/a', 'data/b', 'data/c', 'data/d', 'repository.json'];
 
 /** Downloads `data/b` from a store whose reads fail as `fails` says. */
-function get(fails: (name: string, reads: number) => object | false) {
+function get(fails: (name: string, reads: number) => object | false, { isPaused = false } = {}) {
   let reads = 0;
   const client = {
     authenticate: async () => {},
@@ -23,7 +23,10 @@ function get(fails: (name: string, reads: number) => object | false) {
     },
   };
   const requests = new Requester(client, {}, new VirtualClock());
-  return download({ client, requests, prefix: '' }, 'data/b', () => client.read('data/b'));
+  return download({ client, requests, prefix: '' }, 'data/b', ({ onPause }) => {
+    if (isPaused) onPause();
+    return client.read('data/b');
+  });
 }
 
 test.each([ABORTED, answer('InternalError', 500), answer('SlowDownRead', 503)])(
@@ -36,6 +39,11 @@ test.each([ABORTED, answer('InternalError', 500), answer('SlowDownRead', 503)])(
 
 test('a damaged neighbour does not hide the damage', async () => {
   await expect(get((name) => name < 'data/c' && ABORTED)).rejects.toMatchObject({ failure: 'corrupt' });
+});
+
+test('a connection that breaks after this client has paused it is not damage', async () => {
+  const paused = get((name) => name === 'data/b' && ABORTED, { isPaused: true });
+  await expect(paused).rejects.toMatchObject({ failure: 'unavailable' });
 });
 
 test('returns the object if the outage ends', async () => {

@@ -71,6 +71,7 @@ export function limitsPage(): string {
         `${size(limit.logServerRequestBytes)}, or ${size(limit.logServerBatchBytes)} for a batch of calls`,
       ],
       ['A reply of a LogServer, a MetaStore server, etcd, ZooKeeper or Restate', size(limit.replyBytes)],
+      ['The download of a JSON document whose length the store does not declare', size(limit.replyBytes)],
       [
         'The replies to a batch of MetaStore calls',
         `${size(limit.batchReplyBytes)}. If the chains are larger together, they are read one at a time.`,

@@ -2,6 +2,7 @@ import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage'
 import { omitUndefined } from '../../../core/compare.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
+import { joinBuffers } from '../../../system/buffers.ts';
 import { filesNow } from '../../../system/files.ts';
 import { errorCodes, isOverheard } from '../../../system/network.ts';
 import { ownsProcess } from '../../../system/ownProcess.ts';
@@ -149,7 +150,7 @@ class GcsClient implements BucketClient {
         if (attempt.signal.aborted) stop();
         else attempt.signal.addEventListener('abort', stop);
       });
-      return Buffer.concat(await readChunks(body, attempt, () => declaredBytes));
+      return joinBuffers(await readChunks(body, attempt, () => declaredBytes));
     });
   }
 
