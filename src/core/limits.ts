@@ -56,6 +56,8 @@ export const INPUT_LIMITS = {
   batchReplyBytes: 32 * MIB,
   /** A reply of Kubernetes, or the reply to an upload to Google Cloud Storage. */
   serviceReplyBytes: 32 * MIB,
+  /** A token has a few kilobytes. */
+  credentialReplyBytes: 1 * MIB,
   /** A reply of S3 or Azure, except a download. A page of 5,000 Azure blobs has at most 10 MiB. */
   xmlReplyBytes: 16 * MIB,
   /** Elements and attributes together. This allows 50 for each blob of such a page, and S3 lists only 1,000 keys. */

@@ -73,6 +73,12 @@ export async function readServiceReply(body: AsyncIterable<unknown>): Promise<Bu
   return Buffer.concat(await collectChunks(body, bounds));
 }
 
+/** Reads a reply of a service that issues cloud credentials in place of its SDK. */
+export async function readCredentialReply(body: AsyncIterable<unknown>): Promise<Buffer> {
+  const bounds = { limit: INPUT_LIMITS.credentialReplyBytes, subject: 'The reply' };
+  return Buffer.concat(await collectChunks(body, bounds));
+}
+
 /** Reads a reply of S3 or Azure, and refuses it if the SDK's parser would build too many nodes. */
 export async function readXmlReply(body: AsyncIterable<unknown>, progress: () => void): Promise<Buffer> {
   const { xmlReplyBytes: limit, xmlNodes } = INPUT_LIMITS;

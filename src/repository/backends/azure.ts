@@ -17,7 +17,7 @@ import { errorCodes, isOverheard } from '../../system/network.ts';
 import { followTokens } from '../../system/pages.ts';
 import { findExemption } from '../../system/proxy.ts';
 import type { ByteRange, Repository } from '../repository.ts';
-import { withOwnRenewal } from './azureTokens.ts';
+import { withLimitedReplies, withOwnRenewal } from './azureTokens.ts';
 import { parseBucketAddress } from './bucketAddress.ts';
 import type { StoreFailure } from './bucketFailures.ts';
 import {
@@ -114,7 +114,9 @@ async function connect(
   const { AZURE_TENANT_ID: tenant, AZURE_CLIENT_ID: client, AZURE_CLIENT_SECRET: secret } = env;
   const envPrefix = credentials?.envPrefix;
   const principal =
-    envPrefix && tenant && client && secret ? new ClientSecretCredential(tenant, client, secret) : undefined;
+    envPrefix && tenant && client && secret
+      ? withLimitedReplies((options) => new ClientSecretCredential(tenant, client, secret, options))
+      : undefined;
   if (envPrefix !== undefined && principal === undefined)
     throw missingCredentials(url, envPrefix, [
       'AZURE_STORAGE_ACCOUNT_KEY (or a SAS token or a service principal)',
@@ -122,7 +124,7 @@ async function connect(
   // The SDK keeps the first certificate that it has used, so a renewed file needs a new credential.
   const current = filesNow(
     listOf(env.AZURE_CLIENT_CERTIFICATE_PATH),
-    () => principal ?? new DefaultAzureCredential(),
+    () => principal ?? withLimitedReplies((options) => new DefaultAzureCredential(options)),
     () => {},
   );
   const credential: TokenCredential = { getToken: (...request) => current().getToken(...request) };

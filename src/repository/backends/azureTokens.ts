@@ -1,4 +1,7 @@
+import { createDefaultHttpClient, type HttpClient } from '@azure/core-rest-pipeline';
 import type { AccessToken, TokenCredential } from '@azure/identity';
+import { OverLimit } from '../../core/limits.ts';
+import { readCredentialReply } from '../../system/input.ts';
 
 /** A token is renewed this long before it expires, and is not sent during its last second. */
 const BEFORE_EXPIRY_MS = { renewed: 120_000, unusable: 1_000 } as const;
@@ -41,4 +44,38 @@ export function withOwnRenewal(credential: TokenCredential): TokenCredential {
 
 function findRenewalTime({ expiresOnTimestamp, refreshAfterTimestamp }: AccessToken): number {
   return Math.min(refreshAfterTimestamp || expiresOnTimestamp, expiresOnTimestamp - BEFORE_EXPIRY_MS.renewed);
+}
+
+/**
+ * Gives a credential an HTTP client that limits its replies. A policy would not do, because the SDK drops the
+ * caller's policies for a managed identity.
+ */
+export function withLimitedReplies(
+  create: (options: { httpClient: HttpClient }) => TokenCredential,
+): TokenCredential {
+  const client = createDefaultHttpClient();
+  const streamResponseStatusCodes = new Set([Number.POSITIVE_INFINITY]);
+  // The SDK replaces this error with its own, which does not name the limit.
+  let refusal: OverLimit | undefined;
+  const sendRequest: HttpClient['sendRequest'] = async (request) => {
+    const { readableStreamBody: body, ...head } = await client.sendRequest({
+      ...request,
+      streamResponseStatusCodes,
+    });
+    try {
+      return { ...head, request, ...(body && { bodyAsText: (await readCredentialReply(body)).toString() }) };
+    } catch (error) {
+      if (error instanceof OverLimit) refusal = error;
+      throw error;
+    }
+  };
+  const credential = create({ httpClient: { sendRequest } });
+  return {
+    getToken(...request) {
+      const earlier = refusal;
+      return credential.getToken(...request).catch((error: unknown) => {
+        throw refusal === earlier ? error : refusal;
+      });
+    },
+  };
 }

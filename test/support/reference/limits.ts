@@ -84,12 +84,13 @@ export function limitsPage(): string {
         'A reply of Kubernetes, or the reply to an upload to Google Cloud Storage',
         `${size(limit.serviceReplyBytes)}. This does not apply to the streams of a pod.`,
       ],
+      ['A reply of a service that issues cloud credentials', size(limit.credentialReplyBytes)],
       ['A reply of a Kafka broker', size(limit.kafkaReplyBytes)],
       ["A record in a LogServer's inventory", size(limit.inventoryRecordBytes)],
       ["A message of Restate's gRPC services", size(limit.messageBytes)],
       ["The output of a hook, or of a command on a server's host", size(limit.programOutputBytes)],
     ]),
-    "The listings, metadata and errors that Google's library reads have no limit. Neither have the replies of the services that issue cloud credentials.",
+    "Some replies that the libraries of AWS and Google read have no limit: the listings, metadata and errors of Google Cloud Storage, and the credentials that come from the metadata service of a host or a container, from an AWS profile with `web_identity_token_file`, or from Google's token exchange or impersonation.",
     ...section('Formats', [
       [
         'YAML',

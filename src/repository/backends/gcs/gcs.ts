@@ -23,6 +23,7 @@ import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import type { ListRequest, Page } from '../listing.ts';
 import { type Attempt, readChunks } from '../progress.ts';
 import { convertGcsRule } from './lifecycle.ts';
+import { LIMIT_TOKEN_REPLIES } from './tokens.ts';
 import { uploadToGcs } from './upload.ts';
 
 /**
@@ -84,6 +85,7 @@ class GcsClient implements BucketClient {
       ...(own?.envPrefix !== undefined && credentials !== undefined && { keyFilename: credentials }),
       useAuthWithCustomEndpoint: !this.#isAnonymous,
       retryOptions: { autoRetry: false },
+      clientOptions: LIMIT_TOKEN_REPLIES,
     };
     exemptFromProxy(endpoint ?? emulator ?? 'https://storage.googleapis.com');
     this.#storage = filesNow(

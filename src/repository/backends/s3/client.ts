@@ -10,7 +10,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
-import { readXmlReply } from '../../../system/input.ts';
+import { readCredentialReply, readXmlReply } from '../../../system/input.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
@@ -30,10 +30,11 @@ export function createS3Client(url: string, options: S3ClientOptions): S3Client 
   const { endpoint, region, pathStyle, requestTimeoutMs = 30_000 } = options;
   const secureContext = trustPrivateCa(url, options);
   const needsAgent = hasProxyVariable() || secureContext !== undefined;
-  const client = new S3Client({
+  const client: S3Client = new S3Client({
     ...(endpoint === undefined ? {} : { endpoint, region: region ?? process.env.AWS_REGION ?? 'us-east-1' }),
     ...(region === undefined ? {} : { region }),
     ...selectCredentials(url, options),
+    ...limitCredentialReplies(() => client),
     forcePathStyle: pathStyle ?? (endpoint !== undefined || hasSelfHostedEndpoint()),
     maxAttempts: 1,
     retryMode: 'standard',
@@ -66,6 +67,17 @@ function hasSelfHostedEndpoint(): boolean {
 
 /** The client passes this to its provider chain, which otherwise reads each file only once per process. */
 const UNCACHED = { ignoreCache: true };
+
+/** The provider chain passes `clientConfig` to the clients that it creates for STS and for single sign-on. */
+function limitCredentialReplies(parent: () => S3Client): object {
+  const handle: S3ClientResolvedConfig['requestHandler']['handle'] = async (request, options) => {
+    const result = await parent().config.requestHandler.handle(request, options);
+    const response: RawResponse = result.response;
+    response.body = Readable.from([await readCredentialReply(response.body)]);
+    return result;
+  };
+  return { clientConfig: { requestHandler: { handle } } };
+}
 
 /** Without `credentials`, the SDK's default provider chain applies. */
 function selectCredentials(url: string, { credentials }: S3ClientOptions): S3ClientConfig {
