@@ -20,6 +20,13 @@ export function listDownVoters(members: readonly Member[]): Member[] {
   );
 }
 
+/** The ZooKeeper server that runs without the other configured members, which therefore cannot join it. */
+export function findStandalone(members: readonly Member[]): Member | undefined {
+  return members.length > 1
+    ? members.find(({ clusterId }) => clusterId?.startsWith('standalone-'))
+    : undefined;
+}
+
 /** Whether the MetaStore would survive more failures if its learners or observers had a vote. */
 export function lacksVoters(members: readonly Member[]): boolean {
   const voters = listVoters(members).length;

@@ -3,7 +3,7 @@ import { type Assessment, remembersRegisters } from '../core/findings/assessment
 import { NOT_EXAMINED } from '../core/findings/margin.ts';
 import { isEnsemble } from '../core/native/logletKinds.ts';
 import { splitList } from '../core/quantities.ts';
-import { listDownVoters } from '../core/voters.ts';
+import { findStandalone, listDownVoters } from '../core/voters.ts';
 import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { Condition } from './format.ts';
 import type { AnswerValue } from './progress.ts';
@@ -110,7 +110,10 @@ const CHECKS: {
   },
 
   memberDown: (wanted, { assessment: { metaStore } }) => {
-    const down = listDownVoters(metaStore.members).map(({ id }) => id);
+    // No member can return to a standalone server.
+    const down = findStandalone(metaStore.members)
+      ? []
+      : listDownVoters(metaStore.members).map(({ id }) => id);
     return asWanted(
       wanted,
       down.length > 0,

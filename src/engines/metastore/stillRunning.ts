@@ -60,7 +60,7 @@ export function assertNoneServes({
     message: `${names} still serves the registers, but other members cannot join, because ${findDefect(cluster, members.length)}.`,
     hint: isMisaddressed
       ? `${adviseNewPeerUrl({ memberId, clientUrl, peerUrl })}, and plan again. Otherwise ${stop}`
-      : `To replace it, ${stop}`,
+      : `To replace it, ${member.isStandalone ? 'make sure that its `zoo.cfg` has the `server.N` lines of all members, ' : ''}${stop}`,
     context: { members: cluster.map(({ name }) => name) },
   });
 }

@@ -17,6 +17,18 @@ describe('the MetaStore', () => {
     ]);
   });
 
+  test('is not repaired by adding members if its survivor runs as a standalone ZooKeeper server', () => {
+    const members = [
+      { id: 'a:1', endpoint: 'a:1', state: 'ok' as const, clusterId: 'standalone-a:1' },
+      { id: 'b:1', endpoint: 'b:1', state: 'unreachable' as const },
+    ];
+    const metaStore = { kind: 'zookeeper', health: 'degraded' as const, members };
+    expect(found(healthyWorld(), { metaStore })[0]).toMatchObject({
+      playbook: null,
+      message: expect.stringMatching(/^a:1 runs as a standalone.*`server.N`.*stop it.*force-new-cluster/),
+    });
+  });
+
   test('is degraded when it answers one read and fails another', () => {
     const metaStore = { kind: 'etcd', health: 'lost' as const, members: [] };
     expect(wrong(healthyWorld(), { metaStore })).toEqual(['METASTORE_DEGRADED']);

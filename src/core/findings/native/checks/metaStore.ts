@@ -2,7 +2,7 @@ import { nextCommand } from '../../../commandLine.ts';
 import { metaStoreTraits } from '../../../metaStoreKinds.ts';
 import { describeWaysForward, measureRegister } from '../../../native/registerSize.ts';
 import { inflect, listed, plural } from '../../../text.ts';
-import { describeNonVoters, listVoters } from '../../../voters.ts';
+import { describeNonVoters, findStandalone, listVoters } from '../../../voters.ts';
 import type { Check } from '../../finding.ts';
 import { adviseOnMembers, describeUnusable, findFilling, findSplit } from '../../metaStore.ts';
 import type { ClusterState } from '../clusterState.ts';
@@ -17,6 +17,15 @@ const metaStoreDegraded: Check<ClusterState> = ({ metaStore, observation }) => {
     return { code: 'METASTORE_DEGRADED', playbook: null, next: nextCommand('doctor'), message };
   }
   if (metaStore.health !== 'degraded') return [];
+  const standalone = findStandalone(metaStore.members);
+  if (standalone !== undefined) {
+    const message =
+      `${standalone.id} runs as a standalone ZooKeeper server, so it has the only copy of its writes. ` +
+      'The other members cannot join it, and would form a second MetaStore if they returned. ' +
+      'Restore the `server.N` lines of all members in its `zoo.cfg`, and stop it. ' +
+      'Then run `vlog-dr force-new-cluster`, which builds a new ensemble from its data.';
+    return { code: 'METASTORE_DEGRADED', playbook: null, next: nextCommand('force-new-cluster'), message };
+  }
   // etcd's own member list decides the size of the majority. The configuration may name members that were
   // removed.
   const members = listVoters(metaStore.members);
