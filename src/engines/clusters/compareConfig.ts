@@ -85,12 +85,12 @@ async function compareStore(
     former && running.length > 0 ? describeStillRunning({ ...former, addresses: running }) : undefined;
   const isSameStore = record?.addresses.some((address) => configured.addresses.includes(address));
   const members = list
-    ? compareMembers(metaStore.kind, list)
+    ? compareMembers(metaStore, list)
     : describeRecordedMembers(
         metaStore.kind,
         isSameStore ? listUnknownVoters(connection.config, record) : [],
       );
-  const current = list && toStoreRecord(store, list, { previous: record, former });
+  const current = list && toStoreRecord(store, list, { previous: record, former, now });
   return {
     // `doctor` asks for the members of an etcd that the file describes only by its endpoints.
     differences: listOf(...(metaStore.kind === 'etcd' && !metaStore.members?.length ? [] : members), old),
@@ -126,6 +126,11 @@ export async function recordStore(connection: AnyConnection, { unrecorded }: Com
     : (await connection.cluster.registers.readAll()).size > 0;
   if (hasRegisters) await records.add(unrecorded, (isNative ? connection.cluster : connection).clock.now());
   return hasRegisters;
+}
+
+/** Whether the running store differs from its record only in the revisions of its members. */
+export function isOnlyProgress({ record, unrecorded }: Comparison): boolean {
+  return isDeepStrictEqual({ ...unrecorded, revisions: {} }, { ...record, revisions: {} });
 }
 
 function openRecords(connection: AnyConnection): CheckResults<StoreRecord> | undefined {

@@ -44,6 +44,8 @@ function judge(admin: Pick<MetaStoreAdmin, 'members'>, hosts: readonly MemberHos
   const unusable = hosts.filter(({ obstacle }) => obstacle !== undefined);
   if (unusable.length > 0)
     return failed(CHECK, `cannot control ${describeObstacles(unusable)} through ${through}`);
+  const faults = hosts.flatMap(({ name, assumed }) => (assumed?.fault ? `${name}: ${assumed.fault}` : []));
+  if (faults.length > 0) return failed(CHECK, faults.join('. '));
   const problems = hosts.flatMap(({ name, service, dataDir, hasData, isEnabled }) => {
     const configured = admin.members.find((member) => member.name === name)?.dataDir ?? dataDir;
     return listOf(

@@ -112,6 +112,7 @@ function checkHost(host: MemberHost, sizeBytes: number): DoctorCheck {
   if (state === 'unchecked')
     return warned(check, 'not checked, because `metaStore.processControl.automatic` is not set');
   if (state !== 'ready') return failed(check, `cannot control it through ${through}: ${obstacle}`);
+  if (host.assumed?.fault !== undefined) return failed(check, host.assumed.fault);
   if (hasData !== true) return failed(check, `a recovery would find no data in ${dataDir}`);
   const neededBytes = COPIES_ON_HOST * sizeBytes + LOG_BYTES;
   if (freeBytes !== undefined && freeBytes < neededBytes)

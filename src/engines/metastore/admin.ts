@@ -107,7 +107,18 @@ export type MemberHost = Frozen<z.infer<typeof memberHostSchema>> & {
   readonly isRunning?: true;
   /** ZooKeeper only: the voters that the member's settings list. Plans omit them too. */
   readonly voters?: readonly Voter[];
+  /** Present if only the configuration names the member's directories. Plans omit it too. */
+  readonly assumed?: AssumedDirectories;
 };
+
+export interface AssumedDirectories {
+  /** A clause that says why the member must be using other directories, and which setting to correct. */
+  readonly fault?: string;
+  /** etcd only: the cluster to which the data in these directories belongs. */
+  readonly clusterId?: string;
+  /** etcd only: the time of the last write to that data, by the clock of this machine. */
+  readonly writtenAt?: number;
+}
 
 /**
  * The data that a member may have when it is replaced. `copied` data was read through the member's address, so

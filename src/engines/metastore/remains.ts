@@ -1,5 +1,6 @@
 import { ascending } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
+import { assertNotAbandoned, type StoppedMember } from './abandonedData.ts';
 import type { UnreadData } from './admin.ts';
 import {
   describeObstacles,
@@ -93,6 +94,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
   const serving = isKept ? candidate : [];
   const chosen = serving.length > 0 || admin.kind === 'file' ? undefined : inventory.choose();
   const { hosts, survivors } = inventory;
+  assertNotAbandoned(inventory.listStopped(), context.known?.record);
   const hasData = serving.length > 0 || chosen !== undefined;
   if (!hasData) assertSearched(hosts.filter(({ name }) => !replace.includes(name)));
 
@@ -281,6 +283,16 @@ class Inventory<Registers, Contents extends SurvivorCopy> {
         // Break ties by name, so that the same evidence always gives the same choice.
         (a.survivor.name < b.survivor.name ? -1 : 1),
     )[0]?.survivor;
+  }
+
+  /** Lists the members that do not serve and whose data was read, unless the operator has declared it lost. */
+  listStopped(): StoppedMember[] {
+    const { rules, replace } = this.#context;
+    return [...this.#byMember].flatMap(([member, { contents }]) => {
+      if (member.state === 'serves' || replace.includes(member.name) || contents === undefined) return [];
+      const host = this.hosts.find(({ name }) => name === member.name);
+      return { member, host, revision: rules.count(contents) > 0 ? contents.revision : undefined };
+    });
   }
 
   isEmpty(member: MemberStatus): boolean {

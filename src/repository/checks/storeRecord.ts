@@ -24,6 +24,12 @@ const recordSchema = storeSchema.extend({
       wasConfigured: z.boolean(),
     }),
   ),
+  /** When a backup first saw this identity. */
+  identifiedAt: z.number().exactOptional(),
+  /** etcd only: the identities in earlier records. */
+  earlierIdentities: z.array(z.string()).exactOptional(),
+  /** The revision or zxid that each member last reported, by its client URL (etcd) or `host:port` (ZooKeeper). */
+  revisions: z.record(z.string(), z.string().regex(/^\d+$/)).exactOptional(),
   /** The store that held the registers before this one, and when the change was noticed. */
   former: storeSchema.extend({ until: z.number() }).exactOptional(),
 });

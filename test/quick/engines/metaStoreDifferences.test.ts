@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
+import { parse } from 'yaml';
 import { DAY_MS } from '../../../src/core/quantities.ts';
-import { findFormerStore, toStoreRecord } from '../../../src/engines/metastore/memberList/compare.ts';
+import {
+  compareMembers,
+  findFormerStore,
+  toStoreRecord,
+} from '../../../src/engines/metastore/memberList/compare.ts';
 import { listUnlistedVoters } from '../../../src/engines/metastore/unlistedMembers.ts';
 
 const voter = (n: number) => ({
@@ -67,6 +72,43 @@ describe('a voter needs a consent before a recovery goes without it', () => {
       listUnlistedVoters({ metaStore, record: undefined }, [known]).map(({ name }) => name);
     expect(list(voters)).toEqual(expected);
     expect(list(voters.slice(0, 2))).toEqual([]);
+  });
+});
+
+describe('the proposed members', () => {
+  function propose(metaStore, members) {
+    const [{ message }] = compareMembers(metaStore, {
+      settings: { members },
+      unconfigured: ['x'],
+      unlocated: [],
+    });
+    return { message, ...parse(/`(members: [^`]+)`/.exec(message)[1]) };
+  }
+
+  test('keep the settings of the known ones, and the message names those that a new one needs', () => {
+    const first = { ...member(1), name: 'first', dataDir: '/d', location: 'eu/a' };
+    const replaced = { ...member(2), host: 'old-host' };
+    const replacement = { ...member(4), name: 'm2' };
+    expect(propose({ kind: 'etcd', members: [first, replaced] }, [member(1), replacement])).toEqual({
+      members: [first, replacement],
+      message: expect.stringContaining('Also set `dataDir`, `location` and `host` for m2,'),
+    });
+  });
+
+  test('keep a ZooKeeper server that could not be identified, and have unique names', () => {
+    const members = [
+      { name: 'zk3', address: 'a:1', configFile: '/a.cfg' },
+      { name: 'down', address: 'b:1', configFile: '/b.cfg' },
+    ];
+    const found = [
+      { name: 'zk1', address: 'a:1', myid: 1 },
+      { name: 'zk3', address: 'c:1', myid: 3 },
+    ];
+    expect(propose({ kind: 'zookeeper', members }, found).members).toEqual([
+      { ...members[0], myid: 1 },
+      { ...found[1], name: 'zk3-new' },
+      members[1],
+    ]);
   });
 });
 

@@ -35,6 +35,27 @@ export function encodeJoiningLog(memberId: string, clusterId: string): Buffer {
   ]);
 }
 
+/**
+ * Returns the cluster id, in decimal, from the start of a file of the write-ahead log. Every file begins with a checksum
+ * and the two ids. Returns `undefined` if this one does not.
+ */
+export function decodeClusterId(head: Buffer): string | undefined {
+  if (head.length < 8) return undefined;
+  let offset = 8 + 8 * Math.ceil(head.readUInt32LE() / 8) + 8;
+  const readInteger = (): bigint => {
+    for (let value = 0n, shift = 0n; ; shift += 7n) {
+      const byte = head[offset++] ?? 0;
+      value |= BigInt(byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+  };
+  // The record's type, checksum and data length, and then the member id and the cluster id, each follow a tag.
+  const fields = Array.from({ length: 5 }, () => ({ tag: readInteger(), value: readInteger() }));
+  const isMetadata =
+    fields.map(({ tag }) => tag).join() === '8,16,26,8,16' && fields[0]?.value === RECORD.metadata;
+  return isMetadata && offset <= head.length ? fields[4]?.value.toString() : undefined;
+}
+
 /** A record is padded to eight bytes. It follows its length, whose highest byte gives the padding. */
 function frame(type: bigint, checksum: number, data?: Buffer): Buffer {
   const payload = data === undefined ? [] : [Buffer.of((3 << 3) | 2, data.length), data];

@@ -4,10 +4,12 @@ import { parseYaml } from '../../../config/yaml.ts';
 import { scriptText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { OverLimit } from '../../../core/limits.ts';
+import { listOf } from '../../../core/text.ts';
 import type { Invocation, Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
 import { assignDirectories } from '../hosts/installScript.ts';
 import type { DataFile, MemberLayout, MemberProduct, ReadFile } from '../hosts/product.ts';
+import { decodeClusterId } from './identity.ts';
 
 /** The default of the Debian package. */
 const USUAL_DATA_DIR = '/var/lib/etcd/default';
@@ -33,6 +35,8 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
   versionProgram: 'etcd',
   findData,
   checkSettings,
+  checkAssumed,
+  readClusterId: decodeClusterId,
   locate: ({ name, clientUrl, dataDir, host, unit, container, pod }) => ({
     name,
     address: clientUrl,
@@ -80,6 +84,23 @@ function checkSettings(): string[] {
   ];
 }
 
+/** etcd locks its database for as long as it runs. A stopped member with a stated `walDir` may have lost its log. */
+function checkAssumed({ isLogDirUnknown }: MemberLayout, isRunning: boolean): string[] {
+  return listOf(
+    `wal=\${logs:-$data/member/wal}`,
+    'for first in "$wal"/*.wal; do break; done',
+    '[ ! -f "$first" ] || echo log $(head -c 128 "$first" | base64)',
+    'written=$(stat -c %Y "$wal"/*.wal 2>/dev/null | sort -n | tail -n 1)',
+    '[ -z "$written" ] || echo age $(($(date +%s) - written))',
+    isRunning &&
+      '! flock -ns 8 2>/dev/null 8<"$data/member/snap/db" || ' +
+        'echo "fault it is running, but does not use $data; correct its \\`dataDir\\`"',
+    (isRunning || isLogDirUnknown === true) &&
+      '[ -f "$first" ] || echo "fault $wal holds no write-ahead log; ' +
+        'set its \\`walDir\\` to the directory in which etcd expects that log"',
+  );
+}
+
 function assumeLayout({ dataDir = USUAL_DATA_DIR, walDir }: EtcdMemberConfig): MemberLayout {
   return walDir === undefined ? { dataDir, isLogDirUnknown: true } : toLayout(dataDir, walDir);
 }
@@ -115,7 +136,7 @@ async function readLayout(
   }
   const [layout, current = layout] = layouts;
   if (layout === undefined) {
-    if (member.dataDir !== undefined) return assumeLayout(member);
+    if (member.dataDir !== undefined) return { ...assumeLayout(member), isAssumed: true };
     throw obstacle(member, `${service.label} does not show the data directory; set the member's \`dataDir\``);
   }
   if (layout.dataDir === current?.dataDir && layout.logDir === current.logDir) return layout;

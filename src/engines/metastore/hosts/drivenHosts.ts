@@ -37,6 +37,8 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
   readonly #context: MemberHostsOptions;
   readonly #inspections = new Map<string, Promise<Inspection | PortError>>();
   readonly #inspectedAt = new Map<string, number>();
+  /** The replaced members whose directory only the configuration names. An empty one cannot be checked in advance. */
+  readonly #assumedDirs = new Map<string, string>();
 
   constructor(
     driver: MemberDriver,
@@ -114,7 +116,11 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     const server = this.#product.locate(findMember(this.#members, name));
     const diagnose = async () =>
       (await driver.diagnose?.(server)) ?? { isDown: (await driver.state(server)) === 'stopped', log: '' };
-    return { forMs: STARTING_MS, diagnose };
+    const dataDir = this.#assumedDirs.get(name);
+    const advice =
+      dataDir &&
+      `If ${name} does not use ${dataDir}, press Ctrl-C, correct its directories in the configuration, and plan again.`;
+    return { forMs: STARTING_MS, diagnose, advice };
   }
 
   async #replace(found: Inspection, data: NewData, run: HostRun): Promise<string | undefined> {
@@ -132,6 +138,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     await this.#stop(server);
     await driver.transfer(server, `set -e; ${script}`, omitUndefined({ inputFile: data.input?.path }));
     await driver.enable(server);
+    if (layout.isAssumed) this.#assumedDirs.set(name, layout.dataDir);
     return hasData ? posix.join(layout.dataDir, `${product.stateDir}.${runId}.old`) : undefined;
   }
 
@@ -157,9 +164,12 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     const inspection =
       this.#inspections.get(name) ??
       attempt(async () => {
-        const found = await inspectHost(this.#driver, this.#product, findMember(this.#members, name));
-        if (found.isStopped && (await this.#context.answers(name)))
-          throw obstacle(found.server, WRONG_TARGET);
+        const answers = () => this.#context.answers(name);
+        const found = await inspectHost(this.#driver, this.#product, findMember(this.#members, name), {
+          answers,
+          clock: this.#context.clock,
+        });
+        if (found.isStopped && (await answers())) throw obstacle(found.server, WRONG_TARGET);
         return found;
       }).finally(() => this.#inspectedAt.set(name, this.#context.clock.now()));
     this.#inspections.set(name, inspection);
@@ -178,7 +188,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
       const state = isPortError(found, 'unavailable') ? 'down' : 'blocked';
       return { ...head, state, obstacle: found.message.replace(/\.$/, '') };
     }
-    const { service, layout, owner, hasData, version, freeBytes, isStopped } = found;
+    const { service, layout, owner, hasData, version, freeBytes, isStopped, assumed } = found;
     return {
       ...head,
       state: 'ready',
@@ -193,6 +203,7 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
         restartPolicy: service.restartPolicy,
         version,
         freeBytes,
+        assumed,
         quotaBytes: layout.quotaBytes,
         observers: layout.observers,
         voters: layout.voters,

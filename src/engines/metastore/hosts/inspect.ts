@@ -1,7 +1,10 @@
 import { posix } from 'node:path';
 import { scriptText } from '../../../core/commandLine.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import { PortError } from '../../../core/errors.ts';
+import type { Clock } from '../../../system/ports.ts';
 import type { HostedServer, MemberDriver, Service } from '../../hosts/driver.ts';
+import type { AssumedDirectories } from '../admin.ts';
 import { assignDirectories, guessOwner } from './installScript.ts';
 import type { DataFile, MemberLayout, MemberProduct } from './product.ts';
 
@@ -19,6 +22,8 @@ export interface Inspection {
   readonly files: readonly DataFile[];
   readonly version: string | undefined;
   readonly freeBytes: number | undefined;
+  /** Present if the layout is assumed. */
+  readonly assumed?: AssumedDirectories;
 }
 
 const DONE = 'vlog-dr done';
@@ -29,6 +34,7 @@ export async function inspectHost<Member>(
   driver: MemberDriver,
   product: MemberProduct<Member>,
   member: Member,
+  { answers, clock }: { readonly answers: () => Promise<boolean>; readonly clock: Clock },
 ): Promise<Inspection> {
   const located = product.locate(member);
   const service = await driver.describe(located);
@@ -61,13 +67,31 @@ export async function inspectHost<Member>(
   const isPartial = files.length === 0 && read('file').length > 0;
   const findData = [...assignDirectories(layout), ...product.findData(layout), 'echo "data $file"'];
   const [freeKiB] = read('free').filter((text) => /^\d+$/.test(text));
+  const isStopped = (service.state ?? (await driver.state(server))) === 'stopped';
+  const hasData = isPartial ? /^data \S/m.test(await run(findData.join('\n'))) : files.length > 0;
+  const checkAssumed = async (): Promise<AssumedDirectories> => {
+    if (!hasData) return {};
+    // A system that knows the member's command also reports it as running while it waits to restart it.
+    const isRunning = !isStopped && (service.configured.length === 0 || (await answers()));
+    const said = await run(
+      [...assignDirectories(layout), ...product.checkAssumed(layout, isRunning)].join('\n'),
+    );
+    const logHead = Buffer.from(/^log (.*)$/m.exec(said)?.[1] ?? '', 'base64');
+    const [, age] = /^age (\d+)$/m.exec(said) ?? [];
+    return omitUndefined({
+      writtenAt: age === undefined ? undefined : clock.now() - 1_000 * Number(age),
+      fault: /^fault (.*)$/m.exec(said)?.[1],
+      clusterId: product.readClusterId?.(logHead),
+    });
+  };
   return {
     server,
     service,
-    isStopped: (service.state ?? (await driver.state(server))) === 'stopped',
+    isStopped,
+    ...(layout.isAssumed && { assumed: await checkAssumed() }),
     layout,
     ...(uid !== '' && { owner: { uid, name: name || uid } }),
-    hasData: isPartial ? /^data \S/m.test(await run(findData.join('\n'))) : files.length > 0,
+    hasData,
     files,
     version: /\d+\.\d+\.\d+/.exec(read('version').join(''))?.[0],
     freeBytes: freeKiB === undefined ? undefined : Number(freeKiB) * 1024,

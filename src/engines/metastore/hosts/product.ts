@@ -8,6 +8,8 @@ export interface MemberLayout {
   readonly logDir?: string;
   /** Set if the member may have such a directory, although `logDir` is absent. */
   readonly isLogDirUnknown?: true;
+  /** Set if the directories come from vlog-dr's configuration, because the service does not show them. */
+  readonly isAssumed?: true;
   /** The name or uid of the service's user, if its settings show it. */
   readonly user?: string;
   /** A directory with the product's tools, which may not be in the PATH of a remote shell. */
@@ -58,6 +60,14 @@ export interface MemberProduct<Member> {
    * the program's variables and flags in their order of precedence.
    */
   checkSettings(member: Member): readonly string[];
+  /**
+   * Shell lines that test an assumed layout of a member that has data. They print `fault` and a clause for each sign
+   * that the member uses other directories. `isRunning` means that a process of the member must exist.
+   * etcd's also print `log` with the start of its write-ahead log, and `age` with the seconds since its last write.
+   */
+  checkAssumed(layout: MemberLayout, isRunning: boolean): readonly string[];
+  /** etcd only: returns the cluster id from the first bytes of a write-ahead log. */
+  readClusterId?(logHead: Buffer): string | undefined;
   locate(member: Member): HostedServer;
   /** The layout that vlog-dr's configuration states. It is used for hosts that vlog-dr cannot inspect. */
   assumeLayout(member: Member): Partial<MemberLayout>;

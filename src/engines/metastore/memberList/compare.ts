@@ -1,30 +1,28 @@
+import type { AnyConfig } from '../../../config/config.ts';
+import { omitUndefined } from '../../../core/compare.ts';
 import type { Difference } from '../../../core/findings/differences.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { inflect, listed, listOf } from '../../../core/text.ts';
 import type { RecordedStore, StoreRecord } from '../../../repository/checks/storeRecord.ts';
-import {
-  adviseNewPeerUrl,
-  describeVoter,
-  formatSettings,
-  type MemberList,
-  type Voter,
-} from './memberList.ts';
+import { adviseNewPeerUrl, describeVoter, type MemberList, type Voter } from './memberList.ts';
+import { proposeSettings } from './proposal.ts';
 
 /** The pure part of the comparison of `metaStore` with the running store, and with the record of the last backup. */
 
 /** After this long, the clients of a replaced store have been restarted, and its hosts may serve other purposes. */
 const WATCH_FORMER_MS = 7 * DAY_MS;
+const KEPT_IDENTITIES = 20;
 
-export function compareMembers(kind: string, list: MemberList): Difference[] {
-  const { unconfigured, unlocated, misdirected = [], readdressed = [], settings } = list;
+export function compareMembers(metaStore: AnyConfig['metaStore'], list: MemberList): Difference[] {
+  const { unconfigured, unlocated, misdirected = [], readdressed = [] } = list;
   const messages = listOf(
     unconfigured.length > 0 &&
-      `${metaStoreTraits(kind).product} lists ${listed(unconfigured)}, but the configuration does not. ` +
+      `${metaStoreTraits(metaStore.kind).product} lists ${listed(unconfigured)}, but the configuration does not. ` +
         `A recovery could not use ${inflect(unconfigured.length, 'its', 'their')} data. ` +
         (unlocated.length > 0
           ? 'Add every member to `metaStore`.'
-          : `Unless you are moving a member, make \`metaStore\` agree with ${formatSettings(settings)}`),
+          : `Unless you are moving a member, make \`metaStore\` agree with ${proposeSettings(metaStore, list)}`),
     ...readdressed.map(
       (member) =>
         `etcd has the peer URL ${member.listedUrl} for ${member.name}, but the configuration has ${member.peerUrl}. ` +
@@ -59,7 +57,8 @@ export function findFormerStore(
   const isCurrent = (address: string): boolean => current.addresses.includes(address);
   const isReplaced =
     current.identity === undefined ? !record.addresses.some(isCurrent) : current.identity !== record.identity;
-  const { identity: _, voters: __, former: earlier, ...recorded } = record;
+  const { kind, addresses, prefix, former: earlier } = record;
+  const recorded = { kind, addresses, ...omitUndefined({ prefix }) };
   const candidates = listOf(isReplaced && { ...recorded, until: now }, earlier);
   return candidates
     .map((store) => ({ ...store, addresses: store.addresses.filter((address) => !isCurrent(address)) }))
@@ -85,16 +84,32 @@ export function describeStillRunning({ kind, addresses }: RecordedStore): Differ
 /** A voter that the configuration has ever listed stays known, because the operator may have removed it after its loss. */
 export function toStoreRecord(
   store: RecordedStore,
-  { identity, voters }: MemberList,
+  { identity, voters, revisions }: MemberList,
   {
     previous,
     former,
-  }: { readonly previous: StoreRecord | undefined; readonly former: StoreRecord['former'] },
+    now,
+  }: {
+    readonly previous: StoreRecord | undefined;
+    readonly former: StoreRecord['former'];
+    readonly now: number;
+  },
 ): StoreRecord {
   const known = previous?.voters.filter(({ wasConfigured }) => wasConfigured) ?? [];
+  const earlier = listOf(
+    ...(previous?.earlierIdentities ?? []),
+    previous?.kind === 'etcd' && previous.identity,
+  )
+    .filter((one) => one !== identity)
+    .slice(-KEPT_IDENTITIES);
+  const same = previous?.identity === identity ? previous : undefined;
   return {
     ...store,
     identity,
+    identifiedAt: same?.identifiedAt ?? now,
+    ...(earlier.length > 0 && { earlierIdentities: earlier }),
+    // A member that is down still has the data that it last reported.
+    revisions: { ...same?.revisions, ...revisions },
     voters: voters.map(({ isConfigured, ...voter }) => ({
       ...voter,
       wasConfigured: isConfigured || known.some(({ address }) => address === voter.address),

@@ -25,10 +25,16 @@ export async function readEtcdMembers(
   requestTimeoutMs: number,
 ): Promise<MemberList<MemberConfig>> {
   const gateway = new EtcdGateway(etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs }));
-  const ask = async (endpoint: string): Promise<EndpointReply> => {
+  const ask = async (endpoint: string): Promise<EndpointReply & { readonly revision: string }> => {
     const { header } = await gateway.status(endpoint);
     const { members } = await gateway.ask(endpoint, MEMBERS, {});
-    return { endpoint, clusterId: header.cluster_id, memberId: header.member_id, members };
+    return {
+      endpoint,
+      clusterId: header.cluster_id,
+      memberId: header.member_id,
+      members,
+      revision: String(header.revision),
+    };
   };
   const addresses = new Set([...etcd.endpoints, ...(etcd.members ?? []).map(({ clientUrl }) => clientUrl)]);
   const results = await Promise.all(
@@ -40,7 +46,10 @@ export async function readEtcdMembers(
   const replies = all.filter(({ endpoint }) => etcd.endpoints.includes(endpoint));
   if (replies.length === 0) throw results[0];
   const misdirected = (etcd.members ?? []).filter((member) => isMisdirected(member, all));
-  return { ...toMemberList(etcd, replies), misdirected: misdirected.map(({ name }) => name) };
+  const list = toMemberList(etcd, replies);
+  const own = all.filter(({ clusterId }) => clusterId === list.identity);
+  const revisions = Object.fromEntries(own.map(({ endpoint, revision }) => [endpoint, revision]));
+  return { ...list, misdirected: misdirected.map(({ name }) => name), revisions };
 }
 
 /** A member that answers nowhere may just be down. */

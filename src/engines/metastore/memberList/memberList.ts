@@ -35,6 +35,8 @@ export interface MemberList<Member = object> {
   /** The client addresses of the members in `settings`, as URLs. */
   readonly addresses: readonly string[];
   readonly voters: readonly (Voter & { readonly isConfigured: boolean })[];
+  /** As in `StoreRecord`, for the members that have answered. */
+  readonly revisions?: Readonly<Record<string, string>>;
 }
 
 /** A question to one server, without a login. */

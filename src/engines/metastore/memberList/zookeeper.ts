@@ -21,6 +21,7 @@ import {
 export interface ServerReply {
   readonly myid: number;
   readonly config: string;
+  readonly zxid?: bigint;
 }
 
 interface Participant {
@@ -42,7 +43,12 @@ export function readZooKeeperMembers(
     const session = new ZooKeeperSession({ ...options, url });
     try {
       const stored = await session.get('/zookeeper/config');
-      return { myid: await session.readServerId(), config: stored?.data.toString() ?? '' };
+      const [myid, status] = await Promise.all([session.readServerId(), session.readStatus(server)]);
+      return {
+        myid,
+        config: stored?.data.toString() ?? '',
+        ...(status.state === 'serving' && { zxid: status.zxid }),
+      };
     } finally {
       await session.close();
     }
@@ -96,6 +102,12 @@ export async function locateMembers(
     unconfigured: omitted.map(toVoter).map(describeVoter),
     identity: identify(config, url),
     addresses: splitUrl(complete),
+    revisions: Object.fromEntries(
+      address.servers.flatMap((server, index) => {
+        const zxid = replies[index]?.zxid;
+        return zxid === undefined ? [] : [[formatServer(server), String(zxid)]];
+      }),
+    ),
     voters: participants.map((one) => ({ ...toVoter(one), isConfigured: !omitted.includes(one) })),
   };
 }

@@ -59,7 +59,9 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
       first,
       servingClusterId: serving[0]?.clusterId,
       cofounders: unlessEmpty(cofounders),
-      hosts: unlessEmpty(input.hosts.map(({ freeBytes: _, isRunning: __, voters: ___, ...host }) => host)),
+      hosts: unlessEmpty(
+        input.hosts.map(({ freeBytes: _, isRunning: __, voters: ___, assumed: ____, ...host }) => host),
+      ),
       removals: unlessEmpty(changes.removals),
       unconfigured: unlessEmpty(
         unconfigured.filter((one) => one.hasStarted && !changes.removals.includes(one)),
@@ -130,8 +132,16 @@ function expectOldData({
   return data.kind === 'none' && (answers || host?.hasData) ? 'expendable' : 'unexpected';
 }
 
-/** The script on the host makes the same check, but only after the LogServers have been fenced. */
+/** The apply would notice a wrong directory only after the LogServers have been fenced. */
 function assertDataFound(planned: readonly PlannedHost[], hosts: readonly MemberHost[]): void {
+  const faults = hosts
+    .filter(({ name }) => planned.some((one) => one.name === name && one.oldData !== undefined))
+    .flatMap(({ name, assumed }) => (assumed?.fault === undefined ? [] : `${name} (${assumed.fault})`));
+  if (faults.length > 0)
+    throw refusal('E_NODE_CONTROL', {
+      message: `The configuration has the wrong directories for ${listed(faults)}.`,
+      hint: 'Correct `metaStore.members`, also for the members that have lost their data, and plan again.',
+    });
   const host = hosts.find(
     ({ name, hasData }) =>
       hasData === false && planned.some((one) => one.name === name && one.oldData === 'copied'),

@@ -28,6 +28,7 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
     `[ -n "$file" ] || file=$(newest "$data"/${VERSION_DIR}/snapshot.[1-9a-f]*)`,
   ],
   checkSettings,
+  checkAssumed,
   locate: ({ name, address, dataDir, host, unit, container, pod }) => ({
     name,
     address,
@@ -53,8 +54,28 @@ function checkSettings({ hasPeers }: ZooKeeperMemberConfig): string[] {
     `[ ! -e "$used" ] || [ "$used" -ef "$config" ] || fail "ZooKeeper uses $used; set the configFile ${advice}"`,
     `case $data in /*) ;; *) fail "$config has no absolute dataDir; set the dataDir ${advice}"; esac`,
     hasPeers &&
-      '[ ! -r "$config" ] || grep -qE "^ *(server[.]|dynamicConfigFile)" "$config" || fail "$config has no server.N lines"',
+      '[ ! -r "$config" ] || grep -q "^ *dynamicConfigFile" "$config" || [ "$(grep -c "^ *server[.]" "$config")" -gt 1 ] || ' +
+        'fail "$config has no server.N lines for the other members"',
   );
+}
+
+/**
+ * ZooKeeper locks no file, so this reads the settings of the servers that run on the host. A server in a container
+ * has other paths, and is no evidence.
+ */
+function checkAssumed(_: MemberLayout, isRunning: boolean): string[] {
+  if (!isRunning) return [];
+  return [
+    'other=; own=',
+    'for line in $(grep -la "zookeeper[.]server[.].*Main" /proc/[0-9]*/cmdline 2>/dev/null); do',
+    '  process=$(dirname $line); [ $process/root -ef / ] || continue',
+    '  config=$(tr "\\0" "\\n" <$line | tail -n 1)',
+    '  used=$(cd $process/cwd && [ -f "$config" ] && cd "$(sed -n "s/^ *dataDir *= *//p" "$config" | tail -n 1 | grep . || echo /-)" && pwd -P) 2>/dev/null || continue',
+    '  if [ "$used" -ef "$data" ]; then own=1; else other=1; fi',
+    'done',
+    '[ -z "$other" ] || [ -n "$own" ] || ' +
+      'echo "fault it is running, but does not use $data; correct its \\`configFile\\` and any \\`dataDir\\`"',
+  ];
 }
 
 function readHost(address: string): string {
@@ -83,7 +104,7 @@ async function readLayout(
   if (text === undefined) {
     const { dataDir, dataLogDir: logDir, myid } = member;
     if (dataDir !== undefined && logDir !== undefined)
-      return { dataDir, logDir, ...omitUndefined({ myid, user }) };
+      return { dataDir, logDir, isAssumed: true, ...omitUndefined({ myid, user }) };
     throw obstacle(
       member,
       `${path} does not exist; set the member's \`configFile\`, or its \`dataDir\` and \`dataLogDir\``,
@@ -95,8 +116,11 @@ async function readLayout(
   );
   if (!dataDir) throw obstacle(member, `${path} sets no dataDir`);
   const servers = [...settings].filter(([key]) => /^server\.\d+$/.test(key));
-  if (servers.length === 0 && !settings.has('dynamicConfigFile') && member.hasPeers)
-    throw obstacle(member, `${path} has no \`server.N\` lines, so the member would run alone`);
+  if (servers.length < 2 && !settings.has('dynamicConfigFile') && member.hasPeers)
+    throw obstacle(
+      member,
+      `${path} has no \`server.N\` lines for the other members, so the member would run alone`,
+    );
   const own = servers.filter(
     ([, value]) => readHost(value.replace(/(:\d+):.*/, '$1')) === readHost(member.address),
   );
@@ -111,6 +135,7 @@ async function readLayout(
   const { observers, voters } = await readServers(text, (file) => readFile(posix.resolve(cwd, file)));
   return {
     dataDir,
+    ...(named === undefined && { isAssumed: true }),
     ...(observers.length > 0 && { observers }),
     ...(voters.length > 0 && { voters }),
     ...omitUndefined({ logDir: logDir === dataDir ? undefined : logDir || undefined, user, myid }),

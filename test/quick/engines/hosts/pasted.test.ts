@@ -24,7 +24,7 @@ beforeEach(async () => {
     'bin/systemctl',
     '#!/bin/sh\ncase "$*" in "show meta") cat @/unit;; stop*) touch @/stopped;; esac',
   );
-  await put('zoo.cfg', 'dataDir=@/data\nserver.1=m1:2888:3888\n');
+  await put('zoo.cfg', 'dataDir=@/data\nserver.1=m1:2888:3888\nserver.2=m2:2888:3888\n');
 });
 afterEach(() => rm(dir, { recursive: true }));
 

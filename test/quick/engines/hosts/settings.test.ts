@@ -109,7 +109,8 @@ describe('the settings of ZooKeeper', () => {
     await expect(read({ '/z.cfg': `dataDir=/d\n${SERVERS}`, '/d/myid': '1\n' })).rejects.toThrow(
       'it is server 2',
     );
-    await expect(read({ '/z.cfg': 'dataDir=/d\n' })).rejects.toThrow('would run alone');
+    for (const lines of ['', 'server.2=b:2888:3888\n'])
+      await expect(read({ '/z.cfg': `dataDir=/d\n${lines}` })).rejects.toThrow('would run alone');
   });
 
   test('select the last snapshots, and every log that they need', () => {
