@@ -107,7 +107,7 @@ export const METASTORE_CASES: readonly NativeCase[] = [
         /^Next: resolve CONFIG_OUTDATED/,
         (lab, screen) =>
           lab.configure(({ metaStore }) =>
-            Object.assign(metaStore, parse(/`(members: .*)`/.exec(screen)[1])),
+            Object.assign(metaStore, parse(/`(members: [^`]*)`/.exec(screen)[1])),
           ),
       ],
     ],

@@ -50,7 +50,7 @@ describeWith(['etcd', 'etcdctl'], "etcd's member list", () => {
     const { checks } = validated<DoctorResult>('doctor', (await run('doctor --json')).stdout);
     return checks.flatMap(({ prevents = [] }) => prevents);
   };
-  const pasteMembers = (screen: string) => configure(parse(/`(members: .*)`/.exec(screen)?.[1] ?? ''));
+  const pasteMembers = (screen: string) => configure(parse(/`(members: [^`]*)`/.exec(screen)?.[1] ?? ''));
   const BOTH = ['lost-majority', 'lost-member'];
 
   test('is printed by doctor as a line that makes the recoveries possible', async () => {
