@@ -70,6 +70,9 @@ function describeReply(reply: Reply<unknown>): string | undefined {
   if (reply.kind === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
   if (isPortError(reply.error, 'denied'))
     return `access to ${reply.serverId} failed: ${reasonOf(reply.error).slice(0, -1)}`;
+  // An ensemble can be unusable although its members answer.
+  if (reply.error?.subject.startsWith('zookeeper'))
+    return `${reply.serverId} is unavailable: ${reasonOf(reply.error).slice(0, -1)}`;
   return reply.error === undefined
     ? `${reply.serverId} has no address in the configuration`
     : `${reply.serverId} does not answer`;
