@@ -137,6 +137,17 @@ export class NotOffered extends PortError {
   }
 }
 
+/** The Restate node does not offer this call because it lacks the role `admin`, whatever its version. */
+export class NotAdmin extends NotOffered {
+  override readonly hint =
+    'Start a node that has the role admin, or add `"admin"` to `roles` in the configuration of a node and ' +
+    'restart it. Then run the command again.';
+
+  constructor(subject: string) {
+    super({ subject, message: 'the call needs a node with the role admin, and none has answered' });
+  }
+}
+
 /**
  * The bytes pass their checksum but are in a format that this version cannot read. They must not be treated
  * as damage.

@@ -3,6 +3,7 @@ import {
   DrError,
   isPortError,
   messageOf,
+  NotAdmin,
   NotOffered,
   type PortError,
   UnknownVersion,
@@ -101,6 +102,7 @@ function fromPort(error: PortError): DrError {
 }
 
 function codeOf(error: PortError): ErrorCode {
+  if (error instanceof NotAdmin) return 'E_UNREACHABLE';
   if (error instanceof NotOffered) return 'E_VERSION_TOO_OLD';
   if (error instanceof UnknownVersion) return 'E_UNKNOWN_VERSION';
   if (error instanceof UnsuitableStore) return 'E_REPOSITORY_UNSAFE';

@@ -12,10 +12,14 @@ import {
   toServerId,
 } from './values.ts';
 
-/** A setting of Restate that keeps it from giving logs a new segment, or partitions a new replica. */
+/** A setting of Restate that keeps it from working. */
 export interface Obstacle {
-  readonly subject: 'logs' | 'partitions';
-  readonly setting: 'storage state' | 'worker state' | 'roles' | 'location' | 'replication';
+  /**
+   * What the setting prevents: new segments of logs, new replicas of partitions, all work of the cluster
+   * controller, the election of leaders, or calls from clients.
+   */
+  readonly subject: 'logs' | 'partitions' | 'controller' | 'leaders' | 'calls';
+  readonly setting: 'storage state' | 'worker state' | 'roles' | 'location' | 'replication' | 'freeze';
   /** The nodes that have the setting. For the replication, they are the nodes that could hold a copy. */
   readonly names: readonly string[];
   /** A sentence that names the setting. */
@@ -24,7 +28,7 @@ export interface Obstacle {
   readonly remedy: string;
 }
 
-interface Cluster {
+export interface Cluster {
   readonly nodes: readonly ClusterNode[];
   readonly running: ReadonlySet<number>;
   readonly chains?: Pick<Chains, 'logs' | 'defaultReplication'> | undefined;
@@ -32,7 +36,7 @@ interface Cluster {
 }
 
 interface Placement extends Cluster {
-  readonly subject: Obstacle['subject'];
+  readonly subject: 'logs' | 'partitions';
   readonly replication: Replication;
 }
 
@@ -44,6 +48,7 @@ export function findObstacles(cluster: Cluster): Obstacle[] {
   const ofLogs = cluster.chains?.defaultReplication;
   const ofPartitions = cluster.table?.replication;
   return [
+    ...findMissingAdmin(cluster),
     ...(ofLogs ? findForLogs({ ...cluster, subject: 'logs', replication: ofLogs }) : []),
     ...(ofPartitions
       ? findForPartitions({ ...cluster, subject: 'partitions', replication: ofPartitions })
@@ -58,6 +63,31 @@ export function describeObstacles(obstacles: readonly Obstacle[]): string {
 /** Whether a node can hold a copy of a new segment. Restate itself checks only the storage state. */
 export function takesSegments(node: ClusterNode): boolean {
   return node.storageState === 'read-write' && isLogServer(node);
+}
+
+/** Only a node with the role `admin` runs the cluster controller. Without a worker, it would have nothing to do. */
+function findMissingAdmin({ nodes, running }: Cluster): Obstacle[] {
+  const admins = nodes.filter(({ roles }) => roles.includes('admin'));
+  const names = listNames(nodes.filter((node) => running.has(node.id) && isWorker(node)));
+  if (names.length === 0 || admins.some(({ id }) => running.has(id))) return [];
+  const down = listNames(admins.filter(({ storageState }) => storageState !== 'disabled'));
+  const nobody =
+    down.length > 0
+      ? 'No node that answers'
+      : admins.length > 0
+        ? `Apart from ${listed(listNames(admins))}, no node`
+        : 'No node';
+  return [
+    {
+      subject: 'controller',
+      setting: 'roles',
+      names,
+      cause: `${nobody} has the role admin, which Restate needs to elect leaders and to reconfigure logs.`,
+      remedy:
+        `${down.length > 0 ? `Bring back ${down.join(' or ')}, or add` : 'Add'} ` +
+        `\`"admin"\` to \`roles\` ${describeRestart(names)}.`,
+    },
+  ];
 }
 
 function findForLogs(placement: Placement): Obstacle[] {
@@ -92,7 +122,6 @@ function findForLogs(placement: Placement): Obstacle[] {
 }
 
 function findForPartitions(placement: Placement): Obstacle[] {
-  const isWorker = ({ roles }: ClusterNode) => roles.includes('worker');
   const changed = chooseChanges(placement, {
     isUsable: (node) => isWorker(node) && node.workerState === undefined,
     changes: [(node) => isWorker(node) && node.workerState !== undefined],
@@ -154,6 +183,10 @@ function listNeededForSeal({ nodes, running, chains }: Placement): ClusterNode[]
 
 function isLogServer({ roles }: ClusterNode): boolean {
   return roles.includes('log-server');
+}
+
+export function isWorker({ roles }: ClusterNode): boolean {
+  return roles.includes('worker');
 }
 
 /** A node that has never been a log-server is still `provisioning`. */
@@ -278,7 +311,7 @@ function describeReplication({ subject, replication }: Placement): string {
   return `the ${WORDS[subject].setting} ${formatReplication(replication)}`;
 }
 
-function describeRestart(names: readonly string[]): string {
+export function describeRestart(names: readonly string[]): string {
   return `in the configuration of ${listed(names)}, and restart ${inflect(names.length, 'it', 'them one at a time')}`;
 }
 
@@ -286,12 +319,12 @@ function formatSetReplication(placement: Placement, to: Replication): string {
   return formatCommand(placement, ['config', 'set', WORDS[placement.subject].flag, formatReplication(to)]);
 }
 
-function formatCommand({ nodes, running }: Cluster, args: readonly string[]): string {
+export function formatCommand({ nodes, running }: Cluster, args: readonly string[]): string {
   const address = nodes.find(({ id }) => running.has(id))?.address;
   return `\`restatectl ${shellText(address === undefined ? args : [...args, '-s', address])}\``;
 }
 
-function listNames(nodes: readonly ClusterNode[]): string[] {
+export function listNames(nodes: readonly ClusterNode[]): string[] {
   return nodes.map(({ name }) => name).sort();
 }
 

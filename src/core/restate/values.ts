@@ -169,6 +169,8 @@ export interface PartitionEpoch {
   readonly replication: Replication;
   /** Present if the election of a leader is frozen: the reason that was given for it. */
   readonly freeze?: string;
+  /** Present if Restate may not change the replica set: the reason that was given. Encoding ignores it. */
+  readonly placementFreeze?: string;
 }
 
 /**

@@ -20,7 +20,7 @@ import { TaskPool } from '../../system/concurrency.ts';
 import { systemClock } from '../../system/machine.ts';
 import { adminAddresses, checkAdmins, queryAdmin, readSubscription } from './client/adminApi.ts';
 import { readApplicationSettings } from './client/applicationSettings.ts';
-import { RestateClient, type RestateClientOptions } from './client/client.ts';
+import { CONTROLLER, RestateClient, type RestateClientOptions } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
 import { readCopy, readDigest } from './client/logServerCalls.ts';
 import {
@@ -61,7 +61,6 @@ interface RestateClusterOptions extends RestateClientOptions, ConfiguredStore {
   readonly addressBook?: AddressBook;
 }
 
-const CONTROL = 'cluster_ctrl.ClusterCtrlSvc';
 /** A seal waits for log-servers that may be dead, and for a write to the metadata store. */
 const CONTROL_TIMEOUT_MS = 30_000;
 /** Flushing or snapshotting a large partition takes a long time. */
@@ -300,7 +299,11 @@ export class GrpcRestateCluster implements RestateCluster {
   }
 
   async rereadEpochs(): Promise<void> {
-    const call = { method: `${CONTROL}/SyncEpochMetadata`, request: {}, timeoutMs: this.#requestTimeoutMs };
+    const call = {
+      method: `${CONTROLLER}/SyncEpochMetadata`,
+      request: {},
+      timeoutMs: this.#requestTimeoutMs,
+    };
     // Only the leading controller accepts the call, and the others do not forward it.
     await Promise.any(this.#known.distinct().map((address) => this.client.ask(address, call))).catch(
       ({ errors }: AggregateError) => Promise.reject(errors[0]),
@@ -361,7 +364,7 @@ export class GrpcRestateCluster implements RestateCluster {
     changes = false,
     timeoutMs = CONTROL_TIMEOUT_MS,
   ): Promise<Reply> {
-    const call = { method: `${CONTROL}/${verb}`, request, timeoutMs, changes };
+    const call = { method: `${CONTROLLER}/${verb}`, request, timeoutMs, changes };
     return await askFirstAble<Reply>(this.client, this.#known.distinct(), [call]);
   }
 

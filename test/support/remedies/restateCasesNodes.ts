@@ -46,7 +46,7 @@ async function replaceLostNode(lab: RestateLab): Promise<void> {
   });
 }
 
-async function changeSetting(lab: RestateLab, screen: string): Promise<void> {
+export async function changeSetting(lab: RestateLab, screen: string): Promise<void> {
   const [, printed] = /`restatectl ([^`]+)`/.exec(screen);
   await runRestatectl('--yes', ...shellWords(printed));
   await lab.awaitServing();

@@ -4,8 +4,9 @@ import { FIRST_GUESS } from '../../../src/core/restate/sets.ts';
 import { CHAINS } from '../../../src/core/restate/values.ts';
 import { patchChains } from '../../../src/engines/restate/format/encode.ts';
 import { raceSeals, SURPLUS } from '../restate/racedSeal.ts';
-import { runRestatectl } from '../restate/restatectl.ts';
+import { restatectl, runRestatectl } from '../restate/restatectl.ts';
 import { eventually } from '../restate.ts';
+import { changeSetting } from './restateCasesNodes.ts';
 import type { RestateCase, RestateLab } from './restateLab.ts';
 
 /** Returns the node that has a replica of partition 0 without leading it. */
@@ -36,8 +37,46 @@ async function shiftLsns({ sandbox }: RestateLab): Promise<void> {
   await sandbox.restart();
 }
 
+export const NO_ADMIN: RestateCase = {
+  accident: 'the only node restarts without its admin role',
+  codes: ['PLACEMENT_BLOCKED'],
+  cause: async (lab) => {
+    await lab.must('sandbox kill n1');
+    await lab.configureNode('n1', (settings) => settings.replace('"admin",', ''));
+    await lab.must('sandbox start n1');
+    await lab.awaitProblem('PLACEMENT_BLOCKED');
+    await expect(lab.sandbox.cluster.trim(0, 1n)).rejects.toThrow('needs a node with the role admin');
+    const refused = await lab.run(['reconfigure', '0', '--apply', '--yes']);
+    expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining('"admin"')]);
+  },
+  tasks: [
+    [
+      /resolve PLACEMENT_BLOCKED/,
+      async (lab) => {
+        await lab.must('sandbox kill n1');
+        await lab.configureNode('n1', (settings) => settings.replace('roles = [', 'roles = ["admin",'));
+        await lab.start('n1');
+      },
+    ],
+  ],
+};
+
+export const FROZEN_ELECTION: RestateCase = {
+  accident: 'the only node restarts while its leader election is frozen',
+  codes: ['PLACEMENT_BLOCKED'],
+  cause: async (lab) => {
+    await restatectl(lab.sandbox.address('n1'), 'partitions', 'leader', 'freeze', '0', '--reason', 'upgrade');
+    await lab.must('sandbox kill n1');
+    await lab.must('sandbox start n1');
+    await lab.awaitProblem('PLACEMENT_BLOCKED');
+  },
+  tasks: [[/resolve PLACEMENT_BLOCKED/, changeSetting]],
+};
+
 /** Accidents of the partitions, and of their snapshots. */
 export const PARTITION_CASES: readonly RestateCase[] = [
+  NO_ADMIN,
+  FROZEN_ELECTION,
   {
     accident: 'a replica loses its partition store after an expiry rule has deleted the snapshots',
     codes: ['PARTITION_UNDER_REPLICATED', 'PARTITION_SNAPSHOT_MISSING'],

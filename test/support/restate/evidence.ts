@@ -17,6 +17,8 @@ import {
 export const FINGERPRINT = 17_877_470_539_160_264_046n;
 export const REPLICATION = { node: 2 };
 
+export const ROLES = ['log-server', 'worker', 'metadata-server', 'admin', 'http-ingress'];
+
 export function node(id: number, generation = 1): ClusterNode {
   return {
     id,
@@ -24,7 +26,7 @@ export function node(id: number, generation = 1): ClusterNode {
     generation,
     address: `http://n${id}/`,
     location: '',
-    roles: ['log-server', 'worker', 'metadata-server'],
+    roles: ROLES,
     storageState: 'read-write',
     metadataState: 'member',
   };
@@ -164,7 +166,7 @@ export function live(id: number, versions: Readonly<Record<string, number>>): Ob
       status: 'ALIVE',
       clusterName: 'lab',
       node: { id, generation: 1 },
-      roles: ['log-server', 'worker', 'metadata-server'],
+      roles: ROLES,
       metadataServer: 'MEMBER',
       versions: new Map(Object.entries(versions)),
     },
@@ -182,7 +184,7 @@ export function waiting(id: number, marker = true): ObservedNode {
     ident: {
       status: 'STARTING_UP',
       clusterName: 'lab',
-      roles: ['log-server', 'worker', 'metadata-server'],
+      roles: ROLES,
       metadataServer: 'AWAITING_PROVISIONING',
       versions: new Map(),
     },

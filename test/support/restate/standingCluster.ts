@@ -6,7 +6,7 @@ import type { SignOfLife } from '../../../src/core/restate/nodes/signsOfLife.ts'
 import { CHAINS, NODES, type Replication } from '../../../src/core/restate/values.ts';
 import type { RestateCluster } from '../../../src/engines/restate/cluster.ts';
 import { encodeChains, encodeNodes } from '../../../src/engines/restate/format/encode.ts';
-import { copy, FINGERPRINT, node, REPLICATION, segment } from './evidence.ts';
+import { copy, FINGERPRINT, node, REPLICATION, ROLES, segment } from './evidence.ts';
 
 export interface Standing {
   /** The records that each node holds of the only loglet. A node that is not listed here is unreachable. */
@@ -73,7 +73,7 @@ export function standingCluster({
               status: 'ALIVE',
               clusterName: 'lab',
               ...(!waiting.includes(id) && { node: { id, generation: 1 } }),
-              roles: ['log-server', 'worker', 'metadata-server'],
+              roles: ROLES,
               metadataServer: 'MEMBER',
               versions: new Map([...registers].map(([key, { version }]) => [key, version])),
             },

@@ -156,9 +156,9 @@ export const LOG_FINDINGS = {
     severity: 'warning',
     engines: ['restate'],
     meaning:
-      'Restate: a storage state, worker state, role, location or replication prevents new segments or replicas. ' +
-      'The finding is critical once a log has stopped, or if no node is a worker.',
-    summary: 'One of Restate’s own settings prevents new segments or replicas.',
+      'Restate: a storage state, worker state, role, location, replication or freeze prevents new segments, ' +
+      'replicas, leaders or calls. The finding is critical once a log has stopped or a partition has no leader.',
+    summary: 'One of Restate’s own settings keeps it from working properly.',
     doNot: 'Do not start a recovery because of this.',
     remedy: 'Change the setting of Restate as the finding describes.',
   },

@@ -65,7 +65,8 @@ export const SERVER_FINDINGS = {
     meaning: 'Restate: too few replicas of a partition keep up with its log.',
     summary: 'A partition has too few working replicas.',
     doNot: 'Do not stop the nodes whose replicas work.',
-    remedy: "Start the partition's nodes. If they are running, remove the cause that their logs show.",
+    remedy:
+      "Start the partition's nodes. If they are running, remove the cause that the finding or their logs show.",
     weighs: 'risk',
   },
   PARTITION_SNAPSHOT_MISSING: {

@@ -35,6 +35,7 @@ export interface RestateState
   readonly outdated: string | undefined;
   /** Whether the store lists a deployment. It is also true if the register cannot be decoded. */
   readonly hasDeployments: boolean;
+  readonly hasSubscriptions: boolean;
   /** The topics of the Kafka subscriptions that a recovery has paused. */
   readonly pausedTopics: readonly string[];
   readonly ignoredRegisters: readonly IgnoredRegister[];

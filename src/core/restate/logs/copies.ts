@@ -249,7 +249,10 @@ function unapplied(logId: number, segments: readonly Segment[], state: CopiesSta
  * Whether the running nodes have every record. A node that was disabled or removed since may have held the
  * only copy of some.
  */
-function isHeld(segments: readonly Segment[], { nodes, answering }: CopiesState): boolean {
+export function isHeld(
+  segments: readonly Segment[],
+  { nodes, answering }: Pick<CopiesState, 'nodes' | 'answering'>,
+): boolean {
   const here = new Set([...answering].map(toServerId));
   return segments.filter(isReplicated).every(({ replication, nodeset }) => {
     const asWritten = membersOf(nodeset, nodes).map((member) => ({

@@ -82,6 +82,8 @@ export const lossSchema = z.strictObject({
 export type StandbyLoss = Frozen<z.infer<typeof lossSchema>>;
 
 export const FREEZE_REASON = 'vlog-dr standby';
+/** The reason with which a promotion freezes the elections of the old cluster. */
+export const REPLACED_REASON = 'replaced by a standby';
 
 /**
  * The generation of the sequencer in a standby's loglets, which no node reaches. With a past generation,

@@ -134,6 +134,7 @@ export async function assessOnce(
     chains: newestCopy(CHAINS, evidence.sets)?.set.chains,
     snapshotRepository,
     hasDeployments: schema !== undefined && listDeployments(schema)?.length !== 0,
+    hasSubscriptions: subscriptions.length > 0,
     pausedTopics: [...new Set(subscriptions.flatMap((one) => (one.isPaused ? one.subscription.topic : [])))],
     ignoredRegisters: await findIgnoredRegisters(cluster, observation),
     outdated: await outdatedIn(cluster, observation),

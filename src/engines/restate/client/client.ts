@@ -8,7 +8,7 @@ import {
 } from '@grpc/grpc-js';
 import type { PackageDefinition, ServiceDefinition } from '@grpc/proto-loader';
 import { socketPath } from '../../../config/restateAddresses.ts';
-import { NotOffered, PortError, type PortFailure } from '../../../core/errors.ts';
+import { NotAdmin, NotOffered, PortError, type PortFailure } from '../../../core/errors.ts';
 import type { AccessFailure } from '../../../core/evidence.ts';
 import { INPUT_LIMITS, tooLarge } from '../../../core/limits.ts';
 import { toArray } from '../../../system/concurrency.ts';
@@ -20,6 +20,9 @@ import { UncompressedReplies } from './uncompressedReplies.ts';
 export interface RestateClientOptions extends DialerOptions {
   readonly requestTimeoutMs: number;
 }
+
+/** The service of the cluster controller. Every supported version has it, but only on nodes with the role `admin`. */
+export const CONTROLLER = 'cluster_ctrl.ClusterCtrlSvc';
 
 /** One request to one node. */
 export interface Call {
@@ -139,8 +142,10 @@ export class RestateClient {
       | undefined;
     const found = offered?.[method];
     if (found !== undefined) return found;
+    const subject = `restate ${name} at ${address}`;
+    if (offered === undefined && service === CONTROLLER) throw new NotAdmin(subject);
     throw new NotOffered({
-      subject: `restate ${name} at ${address}`,
+      subject,
       message:
         'this node does not support the call. ' +
         'Restate 1.5 or later is required, and some calls need a newer version',

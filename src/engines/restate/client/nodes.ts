@@ -1,7 +1,14 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { normalAddress } from '../../../config/restateAddresses.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { attempt, ignorePortError, isPortError, NotOffered, PortError } from '../../../core/errors.ts';
+import {
+  attempt,
+  ignorePortError,
+  isPortError,
+  NotAdmin,
+  NotOffered,
+  PortError,
+} from '../../../core/errors.ts';
 import type { RegisterSet, RegisterValue } from '../../../core/registerSet.ts';
 import { listAnswered, type NodeEvidence, type NodeIdent } from '../../../core/restate/evidence.ts';
 import type { Capabilities } from '../../../core/restate/nodes/compatibility.ts';
@@ -250,7 +257,8 @@ export async function askFirstAble<Reply extends object>(
       const reply = await attempt(() => client.ask<Reply>(address, call), 'unavailable', 'notFound');
       if (!isPortError(reply)) return reply;
       // A call that the node does not offer must not hide why another call has failed.
-      if (failure === undefined || !(reply instanceof NotOffered)) failure = reply;
+      if (failure === undefined || failure instanceof NotAdmin || !(reply instanceof NotOffered))
+        failure = reply;
     }
   throw failure;
 }

@@ -112,7 +112,14 @@ export function decodeEpoch(partitionId: number, bytes: Uint8Array): Decoded<Par
   return decodeAs(
     epochSchema,
     bytes,
-    ({ version, epoch, leader_metadata, current, leadership_policy: policy }) => ({
+    ({
+      version,
+      epoch,
+      leader_metadata,
+      current,
+      leadership_policy: policy,
+      placement_policy: placement,
+    }) => ({
       version,
       partitionId,
       epoch,
@@ -121,6 +128,7 @@ export function decodeEpoch(partitionId: number, bytes: Uint8Array): Decoded<Par
       currentVersion: current.version,
       replication: current.replication,
       ...(policy?.freeze != null && { freeze: policy.freeze.reason }),
+      ...(placement?.freeze != null && { placementFreeze: placement.freeze.reason }),
     }),
   );
 }
@@ -280,12 +288,15 @@ const partitionTableSchema = z.looseObject({
   ),
 });
 
+const policySchema = z.looseObject({ freeze: z.looseObject({ reason: z.string() }).nullish() }).nullish();
+
 const epochSchema = z.looseObject({
   version: number,
   epoch: z.bigint(),
   leader_metadata: z.looseObject({ node_id: incarnationPair, partition_id: number }).nullish(),
   current: z.looseObject({ version: number, replica_set: z.array(number), replication }),
-  leadership_policy: z.looseObject({ freeze: z.looseObject({ reason: z.string() }).nullish() }).nullish(),
+  leadership_policy: policySchema,
+  placement_policy: policySchema,
 });
 
 /**

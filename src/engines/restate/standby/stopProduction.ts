@@ -2,7 +2,12 @@ import { attempt, DrError, ignorePortError, PortError } from '../../../core/erro
 import { standstill, withheld } from '../../../core/restate/rebuild/atPoint.ts';
 import { findExtent } from '../../../core/restate/restore/history.ts';
 import { versionAbove } from '../../../core/restate/sets.ts';
-import { hasReached, isStopped, type SwitchoverMark } from '../../../core/restate/standby/standby.ts';
+import {
+  hasReached,
+  isStopped,
+  REPLACED_REASON,
+  type SwitchoverMark,
+} from '../../../core/restate/standby/standby.ts';
 import { CHAINS, EPOCH_PREFIX } from '../../../core/restate/values.ts';
 import { durationText } from '../../../core/text.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
@@ -136,7 +141,7 @@ export async function stopElections(
         currentVersion: versionAbove(epoch.currentVersion, 0),
       };
       return encodeEpoch(
-        { ...epoch, ...moved, version, freeze: 'replaced by a standby' },
+        { ...epoch, ...moved, version, freeze: REPLACED_REASON },
         BigInt(clock.now()),
         bytes,
       );

@@ -10,8 +10,9 @@ import type { Check, Finding } from '../../finding.ts';
 import type { PartitionCopies, RestateState } from '../clusterState.ts';
 import { hasStopped } from '../clusterState.ts';
 import { listAhead, reportAhead } from './aheadOfLog.ts';
+import { adviseRepair, describeRepairNeeds, listAwaited } from './missingRecords.ts';
 import { isDown, LOST_SERVERS } from './nodes.ts';
-import { listObstacles } from './placement.ts';
+import { listFrozen, listObstacles } from './placement.ts';
 
 const REPAIR = nextCommand('repair');
 const REBUILD = nextCommand('rebuild-metastore');
@@ -23,18 +24,20 @@ const partitionBroken: Check<RestateState> = (state) =>
       if (listAhead(state, id).length > 0) return reportAhead(state, id);
       const stalled = state.partitionCopies.find(({ partitionId }) => partitionId === id)?.stalled;
       const name = stalled?.find(({ last }) => last?.broken !== undefined)?.name;
+      const message = `Partition ${id} stopped on a node: ${broken.join('; ')}.`;
       return {
         code: 'PARTITION_BROKEN',
-        message: `Partition ${id} stopped on a node: ${broken.join('; ')}`,
-        ...(name !== undefined && { next: nextCommand('repair', '--reset-partitions', name) }),
+        ...(name === undefined ? { message } : adviseRepair(state, message, '--reset-partitions', name)),
       };
     });
 
-const partitionUnusable: Check<RestateState> = ({ partitions, partitionCopies, logs, outdated, evidence }) =>
-  partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
+const partitionUnusable: Check<RestateState> = (state) => {
+  const { partitions, partitionCopies, logs, outdated, evidence } = state;
+  const frozen = listFrozen(state);
+  return partitions.flatMap(({ id, leader, replicas, answers, broken, detail }) => {
     // A log that accepts no records blocks its partition, and is reported as a separate finding.
     const log = logs.find(({ logId, writable }) => logId === String(id) && writable);
-    if (answers !== 'no' || broken.length > 0 || log === undefined) return [];
+    if (answers !== 'no' || broken.length > 0 || log === undefined || frozen.includes(id)) return [];
     const head = { code: 'PARTITION_UNUSABLE', logId: log.logId } as const;
     if (evidence.answers?.get(id)?.reason === 'noLeader' && outdated === undefined)
       return {
@@ -65,6 +68,7 @@ const partitionUnusable: Check<RestateState> = ({ partitions, partitionCopies, l
       next: REBUILD,
     };
   });
+};
 
 /** Whether the partition's replicas have applied a later leader epoch than the store or the other nodes know. */
 function hasStaleEpoch(evidence: SetEvidence, id: number): boolean {
@@ -89,6 +93,7 @@ const partitionUnderReplicated: Check<RestateState> = (state) =>
       ({ working, stalled }) =>
         working === 0 || stalled.length > 0 || listObstacles(state, 'partitions').length === 0,
     )
+    .filter(({ partitionId, stalled }) => stalled.length > 0 || !listFrozen(state).includes(partitionId))
     .map((copies) => {
       const { partitionId, working, wanted, stalled } = copies;
       const { message, ...advice } = explainShortfall(copies, state);
@@ -275,14 +280,11 @@ function explainShortfall(copies: PartitionCopies, cluster: RestateState): Omit<
     return {
       message: `${name} runs without the role \`worker\`. Add it to \`roles\`, and restart the node.`,
     };
-  const reset = nextCommand('repair', '--reset-partitions', name);
+  const reset = (message: string) => adviseRepair(cluster, message, '--reset-partitions', name);
   if (last?.broken !== undefined)
-    return {
-      message:
-        `The replica on ${name} has stopped (${last.broken}). ` +
-        "The command rebuilds that node's partition store.",
-      next: reset,
-    };
+    return reset(
+      `The replica on ${name} has stopped (${last.broken}). The command rebuilds that node's partition store.`,
+    );
   if (logServers.some(({ id, node }) => id === name && node?.isStorageFailed))
     return {
       message: `The replica on ${name} does not advance, and that node cannot write to its disk.`,
@@ -293,12 +295,18 @@ function explainShortfall(copies: PartitionCopies, cluster: RestateState): Omit<
   const state = `The replica on ${name} ${progress}`;
   const needsSnapshot = (last?.appliedLsn ?? 0n) < trimmed;
   if (needsSnapshot && snapshotRepository === 'none')
+    return adviseRepair(cluster, `${state}. The log is trimmed up to LSN ${trimmed}.`);
+  const awaited = listAwaited(cluster, partitionId, (last?.appliedLsn ?? 0n) + 1n);
+  if (awaited.length > 0)
     return {
-      message:
-        `${state}. The log is trimmed up to LSN ${trimmed}, and Restate has no snapshot repository ` +
-        'from which a replica could start. Set `worker.snapshots.destination` on every node, ' +
-        'restart the nodes one at a time, and run the command.',
-      next: REPAIR,
+      message: listOf(
+        `${state}, and its next records may exist only on ${listed(awaited)}. Bring back ${listed(awaited)}.`,
+        working > 0 &&
+          `If that is impossible, run \`${nextCommand('repair', '--replace', awaited.join(','))}\`, ` +
+            'which starts the replica from a snapshot.',
+        working > 0 && describeRepairNeeds(cluster),
+      ).join(' '),
+      playbook: LOST_SERVERS,
     };
   const defect =
     snapshots.state === 'checked' && snapshots.defects.find((one) => one.partitionId === partitionId);
@@ -313,16 +321,15 @@ function explainShortfall(copies: PartitionCopies, cluster: RestateState): Omit<
     cluster.beforeRollback !== undefined || listGivenUp(rebuilt.nodes, cluster.chains).size > 0;
   if (hasStopped(copies) && wasRolledBack) return explainForgottenCall(state, name, cluster);
   // A record that Restate cannot apply stops every replica, and only the nodes' own logs show that cause.
-  return {
-    message: listOf(
+  return reset(
+    listOf(
       `${state}. The cause is unknown: read the log of restate-server on ${name}. Unless it is still ` +
         "downloading a snapshot, run the command, which rebuilds that node's partition store.",
       working === 0 &&
         `If that log says ${FORGOTTEN_CALL}, a new store would stop at the same record. ` +
           'In that case, run `vlog-dr empty-nodes`, and restore the cluster to an earlier moment instead.',
     ).join(' '),
-    next: reset,
-  };
+  );
 }
 
 /** Restate's messages when the result of a call arrives that is not in the caller's journal. */

@@ -8,7 +8,7 @@ import { NOT_EXAMINED } from '../../margin.ts';
 import type { RestateState } from '../clusterState.ts';
 import { listAhead } from './aheadOfLog.ts';
 import { LOST_SERVERS } from './nodes.ts';
-import { listObstacles } from './placement.ts';
+import { listFrozen, listObstacles } from './placement.ts';
 
 const LOG_STUCK = 'restate-log-stuck';
 
@@ -137,9 +137,13 @@ function withLast({ logs, logServers }: RestateState) {
  */
 function stuckLogs(state: RestateState, taking: string): AssessedLog[] {
   const { logs, metaStore, outdated, chains } = state;
-  if (listObstacles(state, 'logs').length > 0) return [];
+  if (listObstacles(state, 'logs', 'controller').length > 0) return [];
   if (metaStore.health === 'lost' || outdated !== undefined || chains?.isWithheld) return [];
-  return logs.filter((log) => log.taking === taking && log.segments.at(-1)?.sealable !== false);
+  // Only the leader of a partition continues its log.
+  const frozen = listFrozen(state).map(String);
+  return logs.filter(
+    (log) => log.taking === taking && log.segments.at(-1)?.sealable !== false && !frozen.includes(log.logId),
+  );
 }
 
 function silentIn({ nodeset, responders }: AssessedLog['segments'][number]): string[] {

@@ -4,6 +4,7 @@ import { listed, listOf } from '../../../text.ts';
 import type { AssessedServer } from '../../assessment.ts';
 import type { Check, Finding } from '../../finding.ts';
 import type { RestateState } from '../clusterState.ts';
+import { describeRepairNeeds } from './missingRecords.ts';
 
 export const LOST_SERVERS = 'restate-logserver-lost';
 const DOCTOR = nextCommand('doctor');
@@ -63,14 +64,14 @@ const serverUnreachableFromHere: Check<RestateState> = ({ logServers }) =>
         },
   );
 
-const serverUnreachable: Check<RestateState> = ({ logServers }) =>
-  logServers
+const serverUnreachable: Check<RestateState> = (state) =>
+  state.logServers
     .filter((server) => isDown(server) && server.node?.storage !== 'disabled')
     .map((server) => ({
       code: 'SERVER_UNREACHABLE',
       playbook: LOST_SERVERS,
       serverIds: [server.id],
-      message: describeDown(server),
+      message: describeDown(server, state),
     }));
 
 const storageFailed: Check<RestateState> = ({ logServers }) =>
@@ -152,7 +153,7 @@ function describeDataLoss(server: AssessedServer, isStoreThere: boolean): Omit<F
   };
 }
 
-function describeDown({ id, node }: AssessedServer): string {
+function describeDown({ id, node }: AssessedServer, state: RestateState): string {
   if (node?.storage === 'data-loss')
     return `${id} does not answer. Restate stops a node that is marked as having lost its data.`;
   if (node?.storage === 'provisioning')
@@ -161,10 +162,11 @@ function describeDown({ id, node }: AssessedServer): string {
       'Read its log. If it is a removed node that was started with its old directory, ' +
       `run \`${nextCommand('repair', '--rejoin', id)}\`.`
     );
-  return (
-    `${id} does not answer. Do not delete its data: it may have records that no other node has. ` +
-    `If it is permanently gone, run \`${nextCommand('repair', '--replace', id)}\`.`
-  );
+  return listOf(
+    `${id} does not answer. Do not delete its data: it may have records that no other node has.`,
+    `If it is permanently gone, run \`${nextCommand('repair', '--replace', id)}\`.`,
+    describeRepairNeeds(state),
+  ).join(' ');
 }
 
 function describeForeign({ id, detail = '' }: AssessedServer, { renamed }: RestateState): string {
