@@ -58,9 +58,9 @@ export async function createRestatePoint(
       hint: 'Run `vlog-dr assess`.',
     });
   const { cluster } = context;
-  await assertAdminReachable(context);
   const { set } = decodeSet('store', 'the store', taken.set);
   await assertLogsCanResume(cluster, set);
+  await assertAdminReachable(context);
   const settingWarnings = checkSettings(await cluster.settings(), set);
   // The point is dated by the nodes' clocks, like the records that a restore compares it with.
   const clock = new ClusterClock(context);

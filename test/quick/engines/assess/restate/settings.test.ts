@@ -67,13 +67,22 @@ async function assess(scene: Scene) {
     processControl: { controlledBy: 'operator', locations: [] } as unknown as NodeControl,
     clock: new VirtualClock(),
   });
-  const problems = assessment.findings.filter(({ severity, code }) => severity !== 'info' && code !== 'BACKUP_MISSING');
+  const problems = assessment.findings.filter(
+    ({ severity, code }) => severity !== 'info' && code !== 'BACKUP_MISSING',
+  );
   const find = (code: string) => problems.find((one) => one.code === code);
   return { assessment, codes: problems.map(({ code }) => code), find, blocked: find('PLACEMENT_BLOCKED') };
 }
 
 function replica(id: number, changes: Partial<ReplicaStatus> = {}): ReplicaStatus {
-  return { partitionId: 0, node: { id, generation: 1 }, leads: false, replay: 'active', appliedLsn: 99n, ...changes };
+  return {
+    partitionId: 0,
+    node: { id, generation: 1 },
+    leads: false,
+    replay: 'active',
+    appliedLsn: 99n,
+    ...changes,
+  };
 }
 
 const without = (role: string) => ({ roles: ROLES.filter((one) => one !== role) });
@@ -88,7 +97,11 @@ describe('the role admin', () => {
   });
 
   test('is the only reported cause of a sealed log if no node has it', async () => {
-    const { assessment, codes, blocked } = await assess({ nodes: everywhere(NO_ADMIN), state: 'sealed', override });
+    const { assessment, codes, blocked } = await assess({
+      nodes: everywhere(NO_ADMIN),
+      state: 'sealed',
+      override,
+    });
     expect(codes).toEqual(['PLACEMENT_BLOCKED']);
     expect(blocked.message).toMatch(/No node has the role admin.*Add `"admin"` to `roles`/);
     expect(nextAfterAssess(assessment)).toMatch(/^resolve PLACEMENT_BLOCKED/);
@@ -105,7 +118,9 @@ describe('the role admin', () => {
 
   test('can be restored in two ways if its only node is down', async () => {
     const { blocked } = await assess({ nodes: [NO_ADMIN, NO_ADMIN], down: [3], override });
-    expect(blocked.message).toContain('Bring back n3, or add `"admin"` to `roles` in the configuration of n1 and n2');
+    expect(blocked.message).toContain(
+      'Bring back n3, or add `"admin"` to `roles` in the configuration of n1 and n2',
+    );
   });
 });
 
@@ -122,7 +137,10 @@ describe('the role http-ingress', () => {
   test.for<[string, Scene]>([
     ['its only node is down', { nodes: [NO_INGRESS, NO_INGRESS], down: [3] }],
     ['no service is registered', { nodes, schema: {} }],
-    ['Kafka supplies the calls', { nodes, schema: { ...SERVICES, subscriptions: [['sub_1', { id: 'sub_1' }]] } }],
+    [
+      'Kafka supplies the calls',
+      { nodes, schema: { ...SERVICES, subscriptions: [['sub_1', { id: 'sub_1' }]] } },
+    ],
   ])('is not blamed if %s', async ([, scene]) => expect((await assess(scene)).blocked).toBeUndefined());
 });
 
@@ -150,9 +168,12 @@ describe('a freeze', () => {
     },
   );
 
-  test.for([HOLD_REASON, FREEZE_REASON, REPLACED_REASON])('with the reason "%s" is left alone', async (election) => {
-    expect((await assess({ election, override: leaderless(1, 2) })).blocked).toBeUndefined();
-  });
+  test.for([HOLD_REASON, FREEZE_REASON, REPLACED_REASON])(
+    'with the reason "%s" is left alone',
+    async (election) => {
+      expect((await assess({ election, override: leaderless(1, 2) })).blocked).toBeUndefined();
+    },
+  );
 
   test.for<[string, Scene, string]>([
     ['without a replica', { replicaSet: [], override: leaderless() }, 'critical'],
@@ -184,18 +205,23 @@ describe('a replica that waits for a segment of a lost node', () => {
     },
   });
 
-  test.for(['none', 'configured'] as const)('is explained by that node (repository: %s)', async (repository) => {
-    const { find } = await assess(stuckAt(0n, repository));
-    const { message, next } = find('PARTITION_UNDER_REPLICATED');
-    expect(message).toMatch(/may exist only on n3.*`vlog-dr repair --replace n3`/);
-    expect(next).toBeNull();
-    for (const advice of [message, find('SERVER_UNREACHABLE').message])
-      expect(advice.includes('first set `worker.snapshots.destination`')).toBe(repository === 'none');
-  });
+  test.for(['none', 'configured'] as const)(
+    'is explained by that node (repository: %s)',
+    async (repository) => {
+      const { find } = await assess(stuckAt(0n, repository));
+      const { message, next } = find('PARTITION_UNDER_REPLICATED');
+      expect(message).toMatch(/may exist only on n3.*`vlog-dr repair --replace n3`/);
+      expect(next).toBeNull();
+      for (const advice of [message, find('SERVER_UNREACHABLE').message])
+        expect(advice.includes('first set `worker.snapshots.destination`')).toBe(repository === 'none');
+    },
+  );
 
   test('gets no reset as the next command while the repair would refuse it', async () => {
     expect((await assess(stuckAt(60n, 'none'))).find('PARTITION_UNDER_REPLICATED')).toMatchObject({
-      message: expect.stringMatching(/snapshots\.destination.*Then run `vlog-dr repair --reset-partitions n2`/),
+      message: expect.stringMatching(
+        /snapshots\.destination.*Then run `vlog-dr repair --reset-partitions n2`/,
+      ),
       next: null,
     });
     const { next } = (await assess(stuckAt(60n, 'configured'))).find('PARTITION_UNDER_REPLICATED');
