@@ -15,7 +15,7 @@ import {
 /** A setting of Restate that keeps it from working. */
 export interface Obstacle {
   /**
-   * What the setting prevents: new segments of logs, new replicas of partitions, all work of the cluster
+   * The setting prevents one of these: new segments of logs, new replicas of partitions, all work of the cluster
    * controller, the election of leaders, or calls from clients.
    */
   readonly subject: 'logs' | 'partitions' | 'controller' | 'leaders' | 'calls';
@@ -71,7 +71,7 @@ function findMissingAdmin({ nodes, running }: Cluster): Obstacle[] {
   const names = listNames(nodes.filter((node) => running.has(node.id) && isWorker(node)));
   if (names.length === 0 || admins.some(({ id }) => running.has(id))) return [];
   const down = listNames(admins.filter(({ storageState }) => storageState !== 'disabled'));
-  const nobody =
+  const subject =
     down.length > 0
       ? 'No node that answers'
       : admins.length > 0
@@ -82,7 +82,7 @@ function findMissingAdmin({ nodes, running }: Cluster): Obstacle[] {
       subject: 'controller',
       setting: 'roles',
       names,
-      cause: `${nobody} has the role admin, which Restate needs to elect leaders and to reconfigure logs.`,
+      cause: `${subject} has the role admin, which Restate needs to elect leaders and to reconfigure logs.`,
       remedy:
         `${down.length > 0 ? `Bring back ${down.join(' or ')}, or add` : 'Add'} ` +
         `\`"admin"\` to \`roles\` ${describeRestart(names)}.`,

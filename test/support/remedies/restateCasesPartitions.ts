@@ -1,7 +1,9 @@
 import { cp, rename, rm } from 'node:fs/promises';
-import { expect } from 'vitest';
+import { expect, onTestFinished } from 'vitest';
 import { FIRST_GUESS } from '../../../src/core/restate/sets.ts';
 import { CHAINS } from '../../../src/core/restate/values.ts';
+import { CONTROLLER, RestateClient } from '../../../src/engines/restate/client/client.ts';
+import { askFirstAble } from '../../../src/engines/restate/client/nodes.ts';
 import { patchChains } from '../../../src/engines/restate/format/encode.ts';
 import { raceSeals, SURPLUS } from '../restate/racedSeal.ts';
 import { restatectl, runRestatectl } from '../restate/restatectl.ts';
@@ -53,9 +55,16 @@ export const NO_ADMIN: RestateCase = {
     [
       /resolve PLACEMENT_BLOCKED/,
       async (lab) => {
+        // A follower keeps its client while the node restarts.
+        const client = new RestateClient({ requestTimeoutMs: 10_000 });
+        onTestFinished(() => client.close());
+        const call = { method: `${CONTROLLER}/GetClusterConfiguration` };
+        const ask = () => askFirstAble(client, [lab.sandbox.address('n1')], [call]);
+        await expect(ask()).rejects.toThrow('needs a node with the role admin');
         await lab.must('sandbox kill n1');
         await lab.configureNode('n1', (settings) => settings.replace('roles = [', 'roles = ["admin",'));
         await lab.start('n1');
+        expect(await ask()).toHaveProperty('cluster_configuration');
       },
     ],
   ],

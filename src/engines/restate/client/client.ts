@@ -55,6 +55,8 @@ export class RestateClient {
   readonly #clients = new Map<string, { readonly endpoint: Endpoint; readonly client: Client }>();
   readonly #replies = new UnaryReplies();
   readonly #offers = new Map<string, Promise<PackageDefinition>>();
+  /** The nodes that offered no controller. A restart may give them the role, so they are then asked again. */
+  readonly #withoutController = new Set<string>();
 
   constructor(options: RestateClientOptions) {
     this.#options = options;
@@ -143,7 +145,10 @@ export class RestateClient {
     const found = offered?.[method];
     if (found !== undefined) return found;
     const subject = `restate ${name} at ${address}`;
-    if (offered === undefined && service === CONTROLLER) throw new NotAdmin(subject);
+    if (offered === undefined && service === CONTROLLER) {
+      this.#withoutController.add(address);
+      throw new NotAdmin(subject);
+    }
     throw new NotOffered({
       subject,
       message:
@@ -176,6 +181,7 @@ export class RestateClient {
   async channel(address: string): Promise<Client> {
     const open = this.#clients.get(address)?.client;
     if (open?.getChannel().getConnectivityState(false) === connectivityState.READY) return open;
+    if (this.#withoutController.delete(address)) this.#offers.delete(address);
     const endpoint = await this.dialer.resolve(address);
     const known = this.#clients.get(address);
     if (known !== undefined && isSameEndpoint(known.endpoint, endpoint)) return known.client;
@@ -289,6 +295,13 @@ export function translate(
   if (!isGrpcFailure(error)) return error instanceof Error ? error : new Error(String(error));
   const { code, details } = error;
   const subject = `restate ${call.subject}`;
+  // The node has restarted without the role since it listed its services.
+  if (
+    code === status.UNIMPLEMENTED &&
+    call.subject.startsWith(CONTROLLER) &&
+    details.endsWith('status code 404')
+  )
+    return new NotAdmin(subject);
   const known = MEANING[code];
   if (known !== undefined) return new PortError(known, { subject, message: details, cause: error });
   const wasSent = code !== status.UNAVAILABLE || !NOT_SENT.test(details);
