@@ -68,14 +68,14 @@ export function describeReplies(replies: readonly Reply<unknown>[]): string {
 function describeReply(reply: Reply<unknown>): string | undefined {
   if (reply.kind === 'yes') return undefined;
   if (reply.kind === 'no') return `${reply.serverId} ${REFUSED[reply.refusal.code]}`;
-  if (isPortError(reply.error, 'denied'))
-    return `access to ${reply.serverId} failed: ${reasonOf(reply.error).slice(0, -1)}`;
+  const { serverId, error } = reply;
+  if (error === undefined) return `${serverId} has no address in the configuration`;
+  const reason = reasonOf(error).slice(0, -1);
+  if (error.failure === 'denied') return `access to ${serverId} failed: ${reason}`;
   // An ensemble can be unusable although its members answer.
-  if (reply.error?.subject.startsWith('zookeeper'))
-    return `${reply.serverId} is unavailable: ${reasonOf(reply.error).slice(0, -1)}`;
-  return reply.error === undefined
-    ? `${reply.serverId} has no address in the configuration`
-    : `${reply.serverId} does not answer`;
+  return error.subject.startsWith('zookeeper')
+    ? `${serverId} is unavailable: ${reason}`
+    : `${serverId} does not answer`;
 }
 
 /** For each refusal code, a phrase that describes the server that refused. */
