@@ -11,8 +11,8 @@ import type { HistoryWriter } from '../../../repository/restate/records/historyW
 import { findEndByRecords } from '../../../repository/restate/records/moments.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
-import { assertOwnChains } from '../backup/registerSets.ts';
 import type { BackedUpRestate } from '../context.ts';
+import { assertOwnChains } from '../observe/readRegisters.ts';
 import { ArchiveClock } from './archiveClock.ts';
 import { type ClusterView, ClusterWatch } from './clusterWatch.ts';
 import { Compactor } from './compactor.ts';

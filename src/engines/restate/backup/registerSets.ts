@@ -1,7 +1,6 @@
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
-import { listAnswered } from '../../../core/restate/evidence.ts';
 import { withholdsPartitions } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, PARTITIONS } from '../../../core/restate/values.ts';
 import { idOf, type SetOwner } from '../../../repository/restate/registerSets.ts';
@@ -11,8 +10,8 @@ import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner, RestateContext } from '../context.ts';
 import { decodeChains, decodedOrUndefined, decodeNodes, decodePartitionTable } from '../format/decode.ts';
 import { readNewestRegisters } from '../observe/backedUp.ts';
-import { assertOwnStore, withoutForeignRegisters } from '../observe/otherOwner.ts';
-import { mergeNewest, outdatedStore } from '../registers/cached.ts';
+import { withoutForeignRegisters } from '../observe/otherOwner.ts';
+import { type ReadSet, readRegisters } from '../observe/readRegisters.ts';
 
 /**
  * Lists the logs in the register that holds all chains. A register that cannot be decoded lists none, and is
@@ -46,12 +45,8 @@ export async function saveSet(
 }
 
 /** All registers of a cluster, and the cluster that they belong to. */
-export interface TakenSet {
+export interface TakenSet extends ReadSet {
   readonly owner: SetOwner;
-  readonly source: 'store' | 'caches';
-  readonly set: RegisterSet;
-  /** The reason why the registers were not read from the store. */
-  readonly because?: string;
 }
 
 /** Throws if neither the store nor any cache has the registers, or if they belong to another cluster. */
@@ -74,39 +69,6 @@ export async function takeSet(cluster: RestateCluster, expected: ExpectedOwner):
       hint: 'Run `vlog-dr assess` to see what to do next.',
     });
   return { ...taken, ...from };
-}
-
-/**
- * Reads a consistent set of registers from the store. If the store is down, takes the newest copy of each
- * register from the nodes' caches instead. Registers that no node caches (leader epochs, rules) are then
- * missing, which `source` indicates.
- *
- * Throws if another cluster has taken the store. The caches are no substitute then, because the nodes may have
- * read that cluster's registers into them.
- */
-export async function readRegisters(
-  cluster: RestateCluster,
-  expected: ExpectedOwner,
-): Promise<Omit<TakenSet, 'owner'>> {
-  const [observed] = await Promise.all([cluster.observe(), cluster.locateStore()]);
-  const set = await attempt(() => cluster.registers.readAll());
-  if (!isPortError(set)) assertOwnStore(set.get(NODES), observed, expected);
-  const problem = isPortError(set)
-    ? set.message
-    : outdatedStore(new Map(Object.entries(listVersions(set))), observed);
-  if (!isPortError(set) && set.has(NODES) && problem === undefined) return { set, source: 'store' };
-  const caches = listAnswered(observed).map((node) => node.caches);
-  return { set: mergeNewest(caches), source: 'caches', because: problem ?? 'it is empty' };
-}
-
-/** Throws if the nodes may be using the chains of another cluster. */
-export async function assertOwnChains(
-  { cluster, expected, backups }: BackedUpRestate,
-  fingerprint: bigint,
-): Promise<void> {
-  const { set, source } = await readRegisters(cluster, expected);
-  if (source === 'caches')
-    await withoutForeignRegisters(cluster, set, await readNewestRegisters(backups, fingerprint));
 }
 
 function owned(set: RegisterSet, expected: ExpectedOwner): Pick<TakenSet, 'owner' | 'set'> {

@@ -5,7 +5,6 @@ import type { RegisterSet, RegisterValue } from '../../../../../src/core/registe
 import { CHAINS, EPOCH_PREFIX, NODES, PARTITIONS } from '../../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../../src/engines/assess/restate/assess.ts';
 import { examineRestate } from '../../../../../src/engines/doctor/restate.ts';
-import { readRegisters } from '../../../../../src/engines/restate/backup/registerSets.ts';
 import type { NodeControl, RestateCluster } from '../../../../../src/engines/restate/cluster.ts';
 import {
   encodeChains,
@@ -13,6 +12,7 @@ import {
   encodePartitionTable,
 } from '../../../../../src/engines/restate/format/encode.ts';
 import { observeEnd } from '../../../../../src/engines/restate/observe/logEnd.ts';
+import { readRegisters } from '../../../../../src/engines/restate/observe/readRegisters.ts';
 import { realClock } from '../../../../support/realClock.ts';
 import { REPLICATION, segment } from '../../../../support/restate/evidence.ts';
 import { exists, registersOfThree, standingCluster } from '../../../../support/restate/standingCluster.ts';
