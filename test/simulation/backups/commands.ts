@@ -112,9 +112,9 @@ export async function restoreLog(cluster: BackedUpCluster, logId: LogId, accepts
   const plan = await observeAndPlan({ cluster, archive }, logId, new Set(acceptsLoss ? [logId] : []));
   if (plan.decision === 'apply') await applyRestore({ ...toRun(cluster), archive, plan });
   for (const problem of plan.problems) cluster.reporter.warn(problem);
-  if (plan.decision !== 'apply') return [];
+  if (plan.decision === 'refuse') return [];
   const restored = plan.segments.flatMap(({ held }) => held);
-  if (plan.verdict !== 'whole') return restored;
+  if (plan.decision === 'apply' && plan.verdict !== 'whole') return restored;
   const { trimPoint, segments } = await requireRegister(cluster, logId);
   return [
     ...restored,

@@ -77,7 +77,7 @@ export async function findSegmentsInNeed(
 type Holdings = Pick<SegmentInNeed, 'held' | 'objects' | 'bytes' | 'objectsRead' | 'damaged' | 'differs'>;
 type Need = Omit<SegmentInNeed, keyof Holdings>;
 
-function listNeeds(log: RegisteredLog): Need[] {
+export function listNeeds(log: RegisteredLog): Need[] {
   const { register, rebuilt } = log;
   return register.segments.flatMap((segment): Need[] => {
     const from = largest(segment.start, register.trimPoint);

@@ -14,7 +14,7 @@ import type { ClusterId, LogId, LogletId, Position } from '../../../../core/ids.
 import type { Chain } from '../../../../core/native/chain.ts';
 import { type RestoredSegment, restoredSegmentSchema } from '../../../../core/native/restoredSegment.ts';
 import { endAfterLoss } from '../../../../core/native/tail.ts';
-import { inflect, listOf, plural, ranges } from '../../../../core/text.ts';
+import { inflect, listed, listOf, plural, ranges } from '../../../../core/text.ts';
 import type { SegmentInNeed } from '../../../../engines/native/restore/observeLog.ts';
 import type { HeldOutsideChain } from '../../../../engines/native/restore/outsideChain.ts';
 import { type Draft, planHead, plannedResult } from '../../../../plans/plan.ts';
@@ -35,6 +35,8 @@ export const restorePlanSchema = z.strictObject({
   segments: z.array(restoredSegmentSchema),
   /** The segments that need a restore too, but that this plan leaves as they are. */
   unrestored: z.array(restoredSegmentSchema).exactOptional(),
+  /** Describes the missing entries that no restore of these segments can bring back. */
+  unreadable: z.array(z.string()).exactOptional(),
   /** Positions in `left` that the repository holds in loglets which the chain lacks, and the `--to` that restores them. */
   outsideChain: z
     .strictObject({
@@ -57,6 +59,8 @@ export const restoreResultSchema = plannedResult(restorePlanSchema.shape, {
     version: versionSchema,
     restored: z.array(spanSchema),
     lost: z.array(spanSchema),
+    /** Describes the entries that the log still lacks, other than those in `lost` and `unrestored`. */
+    unreadable: z.array(z.string()).exactOptional(),
     /** Whether the last loglet was ended, so that the log continues in a new one. */
     extended: z.boolean(),
   }),
@@ -78,6 +82,7 @@ interface RestorePlanInput {
   readonly final: ReadonlySet<LogletId>;
   /** Problems that block the restore regardless of what the repository holds. */
   readonly barred: readonly string[];
+  readonly unreadable?: readonly string[];
   readonly acceptLoss: AcceptedLoss;
 }
 
@@ -87,7 +92,17 @@ interface RestorePlanInput {
  * below an end that is final, or that this restore makes final. Pure.
  */
 export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
-  const { cluster, chain, repository, noPlace, final, barred, acceptLoss, outsideChain } = input;
+  const {
+    cluster,
+    chain,
+    repository,
+    noPlace,
+    final,
+    barred,
+    acceptLoss,
+    outsideChain,
+    unreadable = [],
+  } = input;
   const elsewhere = outsideChain?.positions ?? [];
   const { logId } = chain;
   const segments = input.segments.map((need) => restored(chain, need));
@@ -101,10 +116,7 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     ...(helped.length === 0 && noPlace !== undefined ? [noPlace] : []),
     ...helped
       .filter(({ place, logletId }) => place === 'ended' && !final.has(logletId) && !endsLast)
-      .map(
-        ({ index }) =>
-          `The end of segment ${index} is not final yet: run \`vlog-dr reconfigure ${logId}\` first.`,
-      ),
+      .map(({ index }) => describeNotFinal(logId, index, segments)),
   ];
   const losing = helped.filter(({ left, place }) => left.length > 0 || place === 'last');
   const { needs, given } = planConsents(
@@ -115,13 +127,17 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
   const deferred = !canGoOn && segments.find((one) => one.place === 'last' && isHelped(one));
   const unrestored = segments.filter((one) => !helped.includes(one));
   const isRefused = problems.length > 0 || given.length < needs.length;
+  const isIntact = segments.length + unreadable.length + barred.length === 0;
+  const isPartial = losing.length + unrestored.length + unreadable.length > 0;
   return {
     schemaVersion: 1,
     kind: 'restore',
     cluster,
-    decision: segments.length === 0 ? 'nothing to do' : isRefused ? 'refuse' : 'apply',
+    decision: isIntact ? 'nothing to do' : isRefused || segments.length === 0 ? 'refuse' : 'apply',
     problems: listOf(
       ...problems,
+      ...unreadable,
+      ...describeAcceptedLosses(chain, helped),
       ...(problems.length > 0 ? [] : losing.flatMap((one) => describeLoss(one, elsewhere))),
       helped.length > 0 && describeUnrestored(logId, { unrestored, outsideChain }),
       outsideChain && describeOutsideChain(logId, outsideChain),
@@ -137,12 +153,34 @@ export function draftRestore(input: RestorePlanInput): Draft<RestorePlan> {
     version: chain.version,
     generation: chain.generation,
     repository,
-    verdict:
-      helped.length === 0 ? 'nothing held' : losing.length + unrestored.length > 0 ? 'partial' : 'whole',
+    verdict: helped.length === 0 ? 'nothing held' : isPartial ? 'partial' : 'whole',
     segments: problems.length > 0 ? segments : helped,
     ...(problems.length === 0 && unrestored.length > 0 && { unrestored }),
+    ...(unreadable.length > 0 && { unreadable }),
     ...(outsideChain && { outsideChain }),
   };
+}
+
+function describeNotFinal(logId: LogId, index: number, segments: readonly RestoredSegment[]): string {
+  const reconfigure = `\`vlog-dr reconfigure ${logId}\``;
+  const silent = segments.find((one) => one.place === 'last' && !isHelped(one))?.silent ?? [];
+  if (silent.length === 0) return `The end of segment ${index} is not final yet: run ${reconfigure} first.`;
+  return (
+    `The end of segment ${index} is not final until the log continues. Bring back ${listed(silent)}, or give up the ` +
+    `last segment with \`vlog-dr seal ${logId} --accept-loss ${logId}\`. Then run ${reconfigure}.`
+  );
+}
+
+/** The log has continued at these positions, so no backup could show what followed them. */
+function describeAcceptedLosses(
+  { segments, trimPoint }: Chain,
+  helped: readonly RestoredSegment[],
+): string[] {
+  return segments.flatMap(({ index, end, loss }) =>
+    loss !== undefined && loss.from === end && end > trimPoint && helped.some((one) => one.index === index)
+      ? `Any entries that segment ${index} had from position ${end} on were given up earlier, and stay lost.`
+      : [],
+  );
 }
 
 /** Lists the missing positions that the segments' own backups lack. */

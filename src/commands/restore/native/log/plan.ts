@@ -24,7 +24,11 @@ import { assertNotAlive, checkPromptly } from '../../../../engines/native/observ
 import { assertOwnRepository, readRequirements } from '../../../../engines/native/observe/ownRepository.ts';
 import { observeReconfigure } from '../../../../engines/native/reconfigure/observe.ts';
 import { assertRestoreFits } from '../../../../engines/native/restore/installArchives.ts';
-import { findFinalLoglets, findSegmentsInNeed } from '../../../../engines/native/restore/observeLog.ts';
+import {
+  findFinalLoglets,
+  findSegmentsInNeed,
+  listNeeds,
+} from '../../../../engines/native/restore/observeLog.ts';
 import { findHeldOutsideChain } from '../../../../engines/native/restore/outsideChain.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { shortRanges } from '../../../../plans/recap.ts';
@@ -45,15 +49,17 @@ import {
   type RestorePlan,
   toRestoreAs,
 } from './draft.ts';
+import { findRemainingLoss, listOutOfReach, readWholeLog } from './remainingLoss.ts';
 
 const planRestore = planner(draftRestore, restoreSteps);
 
 export const restoreKind: NativePlanKind<RestorePlan> = {
-  recap: ({ verdict, segments, unrestored = [], outsideChain }) => {
+  recap: (plan) => {
+    const { segments, unrestored = [] } = plan;
     const left = [...segments.flatMap((one) => one.left), ...unrestored.flatMap((one) => one.missing)];
     const last = segments.find(({ place }) => place === 'last');
     return listOf(
-      `Verdict: ${outsideChain ? OUTSIDE_CHAIN : VERDICTS[verdict]}`,
+      `Verdict: ${describeVerdict(plan)}`,
       left.length > 0 && `Loss: positions ${shortRanges(left)} are not restored.`,
       last !== undefined && `Loss: entries from position ${last.end} on may be missing.`,
     );
@@ -68,18 +74,29 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
   refuseUnlessApplicable: (plan) => {
     const other = adviseRestoreAs(plan);
     const code = plan.verdict === 'nothing held' ? 'E_POSITIONS_LOST' : 'E_CONSENT_MISSING';
+    if (isBlocked(plan) && (plan.verdict !== 'nothing held' || plan.segments.length === 0))
+      throw refusal('E_NOT_RESTORABLE', {
+        message: plan.problems.join(' '),
+        hint: 'Do what the message says, or run `vlog-dr assess`.',
+      });
     refuseByDecision(plan, code, other && (() => `Run \`${other}\` first.`));
   },
   apply: async (plan, { cluster, journal }) => {
     const done = await applyRestore({ cluster, archive: requireArchive(cluster), plan, journal });
     const restored = plan.segments.flatMap(({ held }) => held);
     const lost = plan.segments.flatMap(({ left }) => left);
-    const isWhole = plan.verdict === 'whole';
+    // The plan has trusted the servers' reports, and may be old.
+    const remaining = plan.verdict === 'whole' ? await findRemainingLoss(cluster, plan.logId) : undefined;
+    const isWhole = plan.verdict === 'whole' && remaining === undefined;
+    const unreadable = remaining?.problems ?? plan.unreadable ?? [];
     return {
-      results: { result: { logId: plan.logId, ...done, restored, lost } },
+      results: {
+        result: { logId: plan.logId, ...done, restored, lost, ...(unreadable.length > 0 && { unreadable }) },
+      },
       text: listOf(
         `${isWhole ? 'OK' : 'WARN'}: log ${plan.logId} reads ${intervals(restored)} from ` +
           `${plan.repository.url}, since version ${done.version}.`,
+        ...unreadable.map((problem) => `NOT RESTORED: ${problem}`),
         lost.length > 0 && `RECORDED: ${intervals(lost)} may be missing.`,
         describeUnrestored(plan.logId, plan),
         plan.unrestored?.some(isHelped) &&
@@ -88,11 +105,16 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
         done.extended && 'The log continues in a new loglet.',
         'Keep the repository until a repair has copied these entries to the LogServers.',
       ).join('\n'),
-      next: nextCommand('repair'),
+      next: remaining?.next ?? nextCommand('repair'),
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },
 };
+
+/** Whether no consent would let the plan be applied. */
+function isBlocked({ decision, needs }: RestorePlan): boolean {
+  return decision === 'refuse' && needs.length === 0;
+}
 
 function adviseRestoreAs({ logId, outsideChain }: RestorePlan): NextCommand | undefined {
   return outsideChain?.to === undefined ? undefined : toRestoreAs(logId, outsideChain.to);
@@ -109,7 +131,7 @@ function restoreText(plan: RestorePlan, { isVerbose }: Output): string {
   return [
     titleOf(plan, `restore log ${plan.logId} from ${plan.repository.url}`),
     ...(isShort ? summarizeSegments(segments) : segments.flatMap(segmentText)),
-    plan.segments.length === 0
+    plan.decision === 'nothing to do'
       ? `Every position from the trim point on can be read. ${describeRestoreAs(plan.logId)}`
       : describeVerdict(plan),
     ...endingText(plan),
@@ -133,22 +155,21 @@ function segmentText(segment: RestoredSegment): string[] {
   const range = place === 'last' ? `${start} on, to be ended at ${end}` : `${start} to ${end}`;
   return listOf(
     `  ${index}  ${range}  ${logletId}`,
-    `     not on any reachable server: ${intervals(missing) || 'all of its entries'}`,
+    `     not on any reachable server: ${intervals(missing) || `any entries from ${end} on`}`,
     `     in the repository, every byte checked: ${intervals(held) || 'nothing'} ` +
       `(${plural(objects, 'object')}, ${plural(bytes, 'byte')})`,
     left.length > 0 && `     LOST unless an unreachable server returns: ${intervals(left)}`,
   );
 }
 
-function describeVerdict({ verdict, segments, unrestored, outsideChain }: RestorePlan): string {
+function describeVerdict(plan: RestorePlan): string {
+  const { verdict, segments, unrestored, outsideChain } = plan;
   if (outsideChain !== undefined) return OUTSIDE_CHAIN;
+  if (segments.length === 0) return 'NOT NOW: this command cannot bring back the missing entries.';
+  if (isBlocked(plan) && segments.some(isHelped))
+    return 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.';
   if (unrestored?.every(isHelped)) return 'PARTIAL: the last segment cannot be restored yet.';
-  const isPostponed =
-    verdict === 'nothing held' &&
-    segments.some((segment) => (segment.place === 'ended' ? isHelped(segment) : segment.held.length > 0));
-  return isPostponed
-    ? 'NOT NOW: the repository holds missing entries, but this plan cannot restore them.'
-    : VERDICTS[verdict];
+  return plan.unreadable ? 'PARTIAL: some entries stay missing after this restore.' : VERDICTS[verdict];
 }
 
 const OUTSIDE_CHAIN =
@@ -167,13 +188,7 @@ export async function assertLastLost(cluster: Cluster, { logId, segments }: Rest
   if (loss === undefined) await checkPromptly(cluster, (prompt) => assertNotAlive(prompt, nodeset));
 }
 
-/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
-export async function observeAndPlan(
-  { cluster, archive }: DataBackup,
-  logId: LogId,
-  acceptLoss: AcceptedLoss,
-): Promise<RestorePlan> {
-  const register = await requireRegister(cluster, logId);
+async function observeLog({ cluster, archive }: DataBackup, logId: LogId) {
   // The register decides where the chain ends, so the plan does not depend on a fence in the repository.
   const snapshots = cluster.snapshots?.through(withoutProbes);
   const observed = await observeCluster({ ...cluster, archive, ...(snapshots && { snapshots }) });
@@ -182,6 +197,22 @@ export async function observeAndPlan(
   const findings = runChecks(state).filter((one) => one.logId === undefined || one.logId === logId);
   const log = state.logs.find((one) => one.logId === logId);
   if (log === undefined) throw refusal('E_UNKNOWN_LOG', { message: `There is no log ${logId}.` });
+  return { state, findings, log };
+}
+
+/** Observes the log, its servers and the repository, and plans the restore. Changes nothing. */
+export async function observeAndPlan(
+  backup: DataBackup,
+  logId: LogId,
+  acceptLoss: AcceptedLoss,
+): Promise<RestorePlan> {
+  const { cluster, archive } = backup;
+  const register = await requireRegister(cluster, logId);
+  const first = await observeLog(backup, logId);
+  // A known loss is restored before the rest of the log is read, which can take hours.
+  const isRead = listNeeds({ ...first.log, register }).length === 0;
+  const unread = isRead ? await readWholeLog({ ...cluster, archive }, first.log, first.state) : [];
+  const { state, findings, log } = unread.length > 0 ? await observeLog(backup, logId) : first;
   const { url, signed } = archive.repository;
   const repositoryId = (await repositoryIdentity(archive.repository)) ?? null;
   if (repositoryId === null && (await clustersIn(archive.repository)).length === 0)
@@ -198,9 +229,11 @@ export async function observeAndPlan(
       message: `Log ${logId} needs a repair instead of a restore. ${unrecorded.message}`,
       hint: 'Run `vlog-dr repair --apply`.',
     });
-  const noPlace = segments.some(({ place }) => place === 'last')
+  const needsLast = segments.some(({ place }) => place === 'last');
+  const noPlace = needsLast
     ? (await observeReconfigure(cluster, logId, {}, { isEndDecided: true })).problem
     : undefined;
+  const outOfReach = listOutOfReach(log, findings, needsLast);
   const plan = planRestore({
     cluster: { id: cluster.clusterId, name: cluster.name },
     chain: register,
@@ -216,6 +249,7 @@ export async function observeAndPlan(
     noPlace,
     final: await findFinalLoglets(archive, { ...log, register }),
     barred: barred(state, findings),
+    unreadable: outOfReach.length > 0 || segments.length > 0 ? outOfReach : unread,
     acceptLoss,
   });
   if (plan.decision !== 'apply') return plan;
