@@ -6,7 +6,7 @@ import {
   SERVICE_NOUNS,
   type ServiceKey,
 } from '../../../core/restate/application/recoveredServices.ts';
-import { describeUnrelated } from '../../../core/restate/rebuild/foreignCaches.ts';
+import { describeUnrelated } from '../../../core/restate/rebuild/foreignDeployments.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
 import { adviceText, listed, listOf } from '../../../core/text.ts';
 

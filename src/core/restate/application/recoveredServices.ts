@@ -2,7 +2,7 @@ import { z } from 'zod';
 import type { Frozen } from '../../codec/common.ts';
 import { listed, listOf, names } from '../../text.ts';
 import type { ReplicaStatus } from '../evidence.ts';
-import { describeUnrelated } from '../rebuild/foreignCaches.ts';
+import { describeUnrelated } from '../rebuild/foreignDeployments.ts';
 import { RULES, SCHEMA } from '../values.ts';
 import { describeMissingJsonSchemas } from './services.ts';
 

@@ -1,10 +1,18 @@
 import { grouped, largest } from '../../compare.ts';
-import { listed } from '../../text.ts';
+import type { ScatteredCopy } from '../evidence.ts';
 import { copiesIn } from '../logs/endLog.ts';
 import { splitLogletId } from '../logs/loglets.ts';
 import { withoutHold } from '../nodes/inspection.ts';
 import { FIRST_GUESS, type FoundRegister, type FoundSet, newestCopy, withholdsPartitions } from '../sets.ts';
-import { CHAINS, contradiction, lastReplicated, NODES, PARTITIONS, type Problem } from '../values.ts';
+import {
+  CHAINS,
+  contradiction,
+  lastReplicated,
+  NODES,
+  PARTITIONS,
+  type Problem,
+  type Segment,
+} from '../values.ts';
 import { type SetEvidence, sameAddress } from './setEvidence.ts';
 
 /**
@@ -78,7 +86,10 @@ function compareChains(sets: readonly FoundSet[]): string | undefined {
   return undefined;
 }
 
-/** Restate seals a loglet before the chain leaves it, and a partition applies only records that its log has. */
+/**
+ * Restate seals a loglet before the chain leaves it, and ends it at a record that it has. A partition applies only records
+ * that its log has.
+ */
 function compareWithLoglets({
   sets,
   stored,
@@ -119,6 +130,9 @@ function compareWithLoglets({
       ) ?? [];
     if (open !== undefined)
       return `Log ${logId} has left segment ${open} in ${cached.name}, but no log-server has sealed that segment.`;
+    const overlong = isEveryDiskSeen ? findOverlong(segments, new Map(loglets), confirmed) : undefined;
+    if (overlong !== undefined)
+      return `Segment ${overlong.index} of log ${logId} ends at ${overlong.end} in ${cached.name}, but every log-server has sealed it before that.`;
     const end = loglets
       .filter(([index]) => index >= last.index)
       .reduce(
@@ -135,59 +149,20 @@ function compareWithLoglets({
   return undefined;
 }
 
-interface Registered {
-  readonly id: string;
-  readonly address: string;
-}
-
-/** The versions of the deployments that a log holds, oldest first. */
-export interface LoggedDeployments {
-  readonly versions: readonly { readonly version: number; readonly deployments: readonly Registered[] }[];
-  /** Whether the log was read from its first record on. */
-  readonly isWhole: boolean;
-}
-
-/**
- * Returns the addresses of the `later` deployments if they have replaced all earlier ones. Releases can do that too,
- * so only the operator knows whose they are.
- */
-export function listUnrelated(
-  earlier: readonly Registered[] = [],
-  later: readonly Registered[] = [],
-): string[] | undefined {
-  return earlier.length === 0 || areRelated(earlier, later) ? undefined : listAddresses(later);
-}
-
-/**
- * Like `listUnrelated`, for a cluster without a backup of its deployments. A registration keeps the earlier
- * deployments, so a logged version that has none of its predecessor's, or whose predecessor is unknown, is in doubt.
- */
-export function listUnrelatedInLog(
-  { versions, isWhole }: LoggedDeployments,
-  current: LoggedDeployments['versions'][number],
-): string[] | undefined {
-  const logged = versions.filter(({ version }) => version <= current.version);
-  const isDoubted = [...logged, current].some(({ version, deployments }, index) => {
-    if (!areRelated(deployments, current.deployments)) return false;
-    if (index === 0) return !isWhole && logged.length > 0 && version > 1;
-    return listUnrelated(logged[index - 1]?.deployments, deployments) !== undefined;
-  });
-  return isDoubted ? listAddresses(current.deployments) : undefined;
-}
-
-function areRelated(some: readonly Registered[], others: readonly Registered[]): boolean {
-  return some.some(({ id, address }) =>
-    others.some((one) => one.id === id || (address !== '' && one.address === address)),
-  );
-}
-
-function listAddresses(deployments: readonly Registered[]): string[] | undefined {
-  return deployments.length === 0 ? undefined : [...new Set(deployments.map(({ address }) => address))];
-}
-
-export function describeUnrelated(addresses: readonly string[]): string {
-  return (
-    `Nothing links the deployments at ${listed(addresses)} to this cluster’s earlier ones. If another cluster has ` +
-    'used this metadata store, they may be that cluster’s, and calls would go to its services.'
-  );
+/** An older or a new disk lacks records too, but it also lacks the seal. */
+function findOverlong(
+  segments: readonly Segment[],
+  copiesByIndex: ReadonlyMap<number, readonly ScatteredCopy[]>,
+  firstIndex: number,
+): { readonly index: number; readonly end: bigint } | undefined {
+  for (const [at, segment] of segments.entries()) {
+    const { index, base } = segment;
+    const end = segments[at + 1]?.base;
+    if (segment.kind !== 'replicated' || end === undefined || index < firstIndex) continue;
+    const copies = copiesByIndex.get(index) ?? [];
+    const sealed = copies.filter((copy) => copy.sealed);
+    const isFinal = sealed.length > 0 && sealed.length >= Math.min(segment.nodeset.length, copies.length);
+    if (isFinal && copies.every(({ localTail }) => base + localTail - 1n < end)) return { index, end };
+  }
+  return undefined;
 }

@@ -13,7 +13,8 @@ import {
   RULES,
   SCHEMA,
 } from '../values.ts';
-import { describeUnrelated, findForeignLogs } from './foreignCaches.ts';
+import { findForeignLogs } from './foreignCaches.ts';
+import { describeUnrelated } from './foreignDeployments.ts';
 import { chooseFeatures, findContradictedFlags, formatFeatures } from './provisioning.ts';
 import { rebuildChains } from './rebuildChains.ts';
 import { type RebuiltEpoch, rebuildEpochs, rebuildTable } from './rebuildPartitions.ts';

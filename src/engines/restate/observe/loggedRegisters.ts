@@ -1,7 +1,7 @@
 import { largest, smallest } from '../../../core/compare.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { RegisterValue } from '../../../core/registerSet.ts';
-import type { LoggedDeployments } from '../../../core/restate/rebuild/foreignCaches.ts';
+import type { LoggedDeployments } from '../../../core/restate/rebuild/foreignDeployments.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { type PartitionTable, SCHEMA, type Segment } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../cluster.ts';

@@ -7,12 +7,8 @@ import {
   findOtherOwner,
   listMixedUp,
 } from '../../../core/restate/nodes/storeInUse.ts';
-import {
-  findForeignLogs,
-  findUnconfirmed,
-  listUnrelated,
-  listUnrelatedInLog,
-} from '../../../core/restate/rebuild/foreignCaches.ts';
+import { findForeignLogs, findUnconfirmed } from '../../../core/restate/rebuild/foreignCaches.ts';
+import { areRelated, listUnrelated } from '../../../core/restate/rebuild/foreignDeployments.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { CHAINS, type NodesConfiguration, SCHEMA } from '../../../core/restate/values.ts';
 import { listOf } from '../../../core/text.ts';
@@ -73,12 +69,16 @@ export async function readUnrelated(
   cluster: RestateCluster,
   { current, own, set, logServers }: DeploymentsInDoubt,
 ): Promise<string[] | undefined> {
-  const [earlier = [], deployments = []] = [own, current].map((one) => one && listDeployments(one));
-  if (earlier.length > 0) return listUnrelated(earlier, deployments);
+  const decode = (value: RegisterValue) => ({
+    version: value.version,
+    deployments: listDeployments(value) ?? [],
+  });
+  const [earlier, later] = [own && decode(own), decode(current)];
+  const known = earlier?.deployments.length ? earlier : undefined;
   // A node replaces its deployments only with a later version.
-  if (deployments.length === 0 || current.version === 1) return undefined;
-  const logged = await readLoggedDeployments(cluster, logServers, set);
-  return listUnrelatedInLog(logged, { version: current.version, deployments });
+  if (later.deployments.length === 0 || (known ? areRelated(known, later) : later.version === 1))
+    return undefined;
+  return listUnrelated(await readLoggedDeployments(cluster, logServers, set), { own: known, current: later });
 }
 
 /** Applies `readUnrelated` to the deployments that only the nodes' caches have. */
@@ -114,7 +114,8 @@ export async function withoutForeignRegisters(
     stored: await observeLoglets(cluster, logServers, { known: logletsIn(sets), isWhole: false }),
   };
   const [problem] = findForeignLogs({ sets, stored: new Map(), ...running });
-  if (problem !== undefined) throw refusal('E_WRONG_CLUSTER', { message: problem.message });
+  if (problem !== undefined)
+    throw refusal('E_WRONG_CLUSTER', { message: problem.message, hint: 'Run `vlog-dr assess`.' });
   if ((await readUnrelatedInCaches(cluster, sets, logServers)) === undefined) return caches;
   const own = new Map(caches);
   const backedUp = backup?.registers.get(SCHEMA);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { listUnrelatedInLog } from '../../../../src/core/restate/rebuild/foreignCaches.ts';
+import { listUnrelated } from '../../../../src/core/restate/rebuild/foreignDeployments.ts';
 import { PARTITIONS, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { emptySchema } from '../../../../src/engines/restate/format/schemaRegister.ts';
@@ -92,25 +92,42 @@ test('a cached chain is refused if a partition has applied records beyond its en
   );
 });
 
-const toDeployments = (ids: string[]) => ids.map((id) => ({ id, address: `http://${id}/` }));
+test.each([
+  ['is refused if every copy was sealed before its end', ['sealed 2/2', 'sealed 2/2', 'sealed 1/1'], true],
+  ['is accepted if one copy has the last record', ['sealed 2/2', 'sealed 3/2', 'sealed 1/1'], false],
+  ['is accepted if a disk may be an older copy', ['sealed 2/2', 'open 2/2', 'sealed 1/1'], false],
+])('a cached segment %s', (_, copies, isRefused) => {
+  const stored = new Map(copies.flatMap((one, at) => [...everywhere({ 0: [one, 'open 5/5'] }, [at + 1])]));
+  expect(rebuilt({ sets: [MOVED_ON], stored }).says.includes('has sealed it before that')).toBe(isRefused);
+});
+
+const toVersion = (ids: string[], version: number) => ({
+  version,
+  deployments: ids.map((id) => ({ id, address: 'http://service/' })),
+});
 
 test.each([
   ['one release after another', [['a'], ['a', 'b'], ['b']], true, false],
   ['a removal, and then a registration', [['a'], [], ['b']], true, false],
-  ['a replacement of all deployments', [['a'], ['x', 'y']], true, true],
-  ['such a replacement, and a later registration', [['a'], ['x'], ['x', 'y']], true, true],
-  ['such a replacement that was undone', [['a'], ['x'], ['x', 'b'], ['b']], true, false],
+  ['a replacement of all deployments, even at the same address', [['a'], ['x', 'y']], true, true],
+  ['such a replacement, and later releases', [['a'], ['x'], ['x', 'y'], ['y']], true, true],
   ['a first version that has several deployments', [undefined, ['a', 'b']], true, false],
   ['a version whose predecessor was trimmed', [undefined, ['a', 'b']], false, true],
   ['the first version after trimmed records', [['a'], ['a', 'b']], false, false],
 ])('without a backup, a log with %s', (_, history, isWhole, isDoubted) => {
-  const versions = history.flatMap((ids, index) =>
-    ids ? { version: index + 1, deployments: toDeployments(ids) } : [],
+  const versions = history.flatMap((ids, index) => (ids ? toVersion(ids, index + 1) : []));
+  expect(listUnrelated({ versions, isWhole }, { own: undefined, current: versions.at(-1) })).toEqual(
+    isDoubted ? ['http://service/'] : undefined,
   );
-  const current = versions.at(-1);
-  expect(listUnrelatedInLog({ versions, isWhole }, current)).toEqual(
-    isDoubted ? current.deployments.map(({ address }) => address) : undefined,
+});
+
+test('the log clears releases that have replaced all deployments of the backup, unless it lacks some of them', () => {
+  const [own, ...versions] = [['a'], ['a', 'b'], ['b'], ['b', 'c'], ['c']].map((ids, at) =>
+    toVersion(ids, at + 1),
   );
+  const doubt = (logged) =>
+    listUnrelated({ versions: logged, isWhole: false }, { own, current: versions.at(-1) });
+  expect([doubt(versions), doubt(versions.slice(1))]).toEqual([undefined, ['http://service/']]);
 });
 
 /** A cluster whose log-servers do not answer. */
