@@ -12,14 +12,20 @@ import { MEMORY_BYTES, processBudget } from './budget.ts';
  * wrong address may answer without end, so each function stops at a limit and throws `OverLimit`.
  */
 
-interface Bounds {
-  /** It may depend on the headers of a reply, which are known by its first chunk. */
-  readonly limit: number | (() => number);
-  readonly subject: string;
+/** How a stream takes part in the budget. */
+export interface Pacing {
   /** Restarts the timeout that ends the stream if it stalls. */
   readonly progress?: () => void;
   /** Called when the stream has to wait for memory. */
-  readonly onPause?: (() => void) | undefined;
+  readonly onPause?: () => void;
+  /** The caller has reserved memory for a stream of any size, so it is never paused. */
+  readonly isReserved?: boolean;
+}
+
+interface Bounds extends Pacing {
+  /** It may depend on the headers of a reply, which are known by its first chunk. */
+  readonly limit: number | (() => number);
+  readonly subject: string;
   /** The size that the stream declares, or 0. */
   readonly declaredBytes?: () => number;
   /** Up to this size, the caller's task has counted the stream in the budget. */
@@ -32,7 +38,7 @@ interface Bounds {
  */
 export async function collectChunks(
   chunks: AsyncIterable<unknown>,
-  { limit, subject, progress, onPause, declaredBytes = () => 0, countedBytes = () => 0 }: Bounds,
+  { limit, subject, progress, onPause, isReserved, declaredBytes = () => 0, countedBytes = () => 0 }: Bounds,
 ): Promise<Buffer[]> {
   const read = processBudget.beginRead();
   const collected: Buffer[] = [];
@@ -46,7 +52,8 @@ export async function collectChunks(
       const size = Math.max(bytes, declaredBytes());
       const most = typeof limit === 'number' ? limit : limit();
       if (size > most) throw tooLarge(most, subject);
-      const pause = progress && size > countedBytes() ? read.reserve(size, progress) : undefined;
+      const pause =
+        progress && !isReserved && size > countedBytes() ? read.reserve(size, progress) : undefined;
       if (pause !== undefined) {
         onPause?.();
         await pause;
@@ -80,9 +87,9 @@ export async function readCredentialReply(body: AsyncIterable<unknown>): Promise
 }
 
 /** Reads a reply of S3 or Azure, and refuses it if the SDK's parser would build too many nodes. */
-export async function readXmlReply(body: AsyncIterable<unknown>, progress: () => void): Promise<Buffer> {
+export async function readXmlReply(body: AsyncIterable<unknown>, pacing: Pacing): Promise<Buffer> {
   const { xmlReplyBytes: limit, xmlNodes } = INPUT_LIMITS;
-  const bytes = Buffer.concat(await collectChunks(body, { limit, subject: 'The reply', progress }));
+  const bytes = Buffer.concat(await collectChunks(body, { ...pacing, limit, subject: 'The reply' }));
   if (countXmlNodes(bytes) <= xmlNodes) return bytes;
   throw new OverLimit(
     `The reply has more than ${xmlNodes.toLocaleString('en-US')} XML elements and attributes.`,

@@ -57,17 +57,18 @@ function findPipeline(service: BlobServiceClient): Pipeline {
     .pipeline;
 }
 
+/** The attempts at listings, by their abort signal, which the SDK passes on to its pipeline. */
+const LISTINGS = new WeakMap<object, Attempt>();
+
 /** Asks for every reply as a stream, and reads those that the SDK would have read whole. */
 const LIMIT_REPLIES: PipelinePolicy = {
   name: 'limitReplies',
   async sendRequest(request, next) {
     const streamResponseStatusCodes = new Set([Number.POSITIVE_INFINITY]);
-    // The SDK's own report of progress would keep a broken connection from ending the stream.
-    const { onDownloadProgress, ...plain } = request;
-    const response = { ...(await next({ ...plain, streamResponseStatusCodes })), request };
+    const response = { ...(await next({ ...request, streamResponseStatusCodes })), request };
     const { readableStreamBody: body, ...head } = response;
     if (body === undefined || request.streamResponseStatusCodes?.has(head.status)) return response;
-    const bytes = await readXmlReply(body, () => onDownloadProgress?.({ loadedBytes: 0 }));
+    const bytes = await readXmlReply(body, LISTINGS.get(request.abortSignal ?? {}) ?? { progress: () => {} });
     return { ...head, bodyAsText: bytes.toString() };
   },
 };
@@ -188,7 +189,9 @@ class AzureClient implements BucketClient {
         .getBlobClient(name)
         .download(range?.from, range?.length, { abortSignal: attempt.signal, maxRetryRequests: 0 });
       if (body === undefined) throw new Error('the response has no body');
-      return joinBuffers(await readChunks(body, attempt, () => contentLength));
+      // The SDK rejects a reply without a length.
+      const headers = { 'content-length': String(contentLength) };
+      return joinBuffers(await readChunks(body, attempt, () => headers));
     });
   }
 
@@ -202,12 +205,12 @@ class AzureClient implements BucketClient {
     { prefix, after, size }: ListRequest,
     token: string | undefined,
     index: number,
-    { signal, progress }: Attempt,
+    attempt: Attempt,
   ): Promise<Page> {
-    // A page can have several megabytes. The SDK passes `requestOptions` on to its HTTP client.
-    const options = { prefix, abortSignal: signal, requestOptions: { onDownloadProgress: () => progress() } };
+    // A page can have several megabytes.
+    LISTINGS.set(attempt.signal, attempt);
     const pages = this.#container
-      .listBlobsFlat({ ...options, ...omitUndefined({ startFrom: after }) })
+      .listBlobsFlat({ prefix, abortSignal: attempt.signal, ...omitUndefined({ startFrom: after }) })
       .byPage(omitUndefined({ continuationToken: token, maxPageSize: size(index) }));
     for await (const { segment, continuationToken: next } of pages) {
       const names = segment.blobItems.map(({ name }) => name);

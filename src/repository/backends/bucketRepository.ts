@@ -123,7 +123,7 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
   }
 
   getRange(key: string, range: ByteRange): Promise<Uint8Array | undefined> {
-    return this.download(key, (attempt) => this.client.read(this.prefix + key, attempt, range));
+    return this.download(key, (attempt) => this.client.read(this.prefix + key, attempt, range), range);
   }
 
   async putInParts(key: string, parts: readonly ObjectPart[]): Promise<void> {
@@ -218,8 +218,17 @@ export class BucketRepository<Client extends BucketClient = BucketClient> implem
     this.client.close?.();
   }
 
-  protected download<T>(key: string, request: (attempt: Attempt) => Promise<T>): Promise<T> {
-    return download({ requests: this.requests, client: this.client, prefix: this.prefix }, key, request);
+  protected download<T>(
+    key: string,
+    request: (attempt: Attempt) => Promise<T>,
+    range?: ByteRange,
+  ): Promise<T> {
+    return download(
+      { requests: this.requests, client: this.client, prefix: this.prefix },
+      key,
+      request,
+      range,
+    );
   }
 
   protected create(key: string, bytes: Buffer, digest?: string): Promise<'created' | 'exists'> {

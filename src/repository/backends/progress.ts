@@ -1,17 +1,18 @@
 import { Readable } from 'node:stream';
+import { sumBy } from '../../core/compare.ts';
 import { INPUT_LIMITS, OverLimit, tooLarge } from '../../core/limits.ts';
 import { TASK_BYTES } from '../../system/budget.ts';
-import { collectChunks } from '../../system/input.ts';
+import { collectChunks, type Pacing } from '../../system/input.ts';
 import type { SizeLimit } from './sizeLimit.ts';
 
 /** One attempt at a request. It is aborted after `timeoutMs` without progress. */
-export interface Attempt {
+export interface Attempt extends Pacing {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
   /** Present if the request downloads an object. */
   readonly sizeLimit?: SizeLimit;
-  /** Called when a download has to wait for memory. */
-  readonly onPause?: () => void;
+  /** Receives the length of a download that may have been cut off unnoticed. */
+  readonly onUnframed?: (bytes: number) => void;
   /** Restarts the timeout. The next progress is due within `withinMs`, by default `timeoutMs`. */
   progress(withinMs?: number): void;
 }
@@ -49,18 +50,25 @@ export async function withTimeout<T>(
   }
 }
 
+export type ReplyHeaders = Readonly<Record<string, string | undefined>>;
+
+/** Without a length or chunks, a body ends when its connection closes, so a broken connection looks like its end. */
+export function isUnframed(headers: ReplyHeaders): boolean {
+  return headers['content-length'] === undefined && !/chunked/i.test(headers['transfer-encoding'] ?? '');
+}
+
 /**
  * Reads a download to its end. Every chunk restarts the timeout, so only a stalled transfer fails. A download
  * whose declared length exceeds the limit ends at its first chunk.
  */
-export function readChunks(
+export async function readChunks(
   body: AsyncIterable<unknown>,
-  { progress, sizeLimit, onPause }: Attempt,
-  readLength: () => number,
+  { sizeLimit, onUnframed, ...pacing }: Attempt,
+  readHeaders: () => ReplyHeaders,
 ): Promise<Buffer[]> {
   const { storedBytes = INPUT_LIMITS.objectBytes, isStated, isDocument } = sizeLimit ?? {};
   const { replyBytes } = INPUT_LIMITS;
-  const declaredBytes = (): number => readLength() || 0;
+  const declaredBytes = (): number => Number(readHeaders()['content-length']) || 0;
   // A document without a declared length is in memory before it is refused, so it has the limit of a reply.
   const isReply = (): boolean => isDocument === true && declaredBytes() === 0 && storedBytes > replyBytes;
   const countedBytes = (): number => {
@@ -68,12 +76,14 @@ export function readChunks(
     return isDocument ? 0 : Math.min(declaredBytes(), TASK_BYTES);
   };
   const limit = (): number => (isReply() ? replyBytes : storedBytes);
-  const bounds = { limit, subject: 'The object', progress, onPause, declaredBytes, countedBytes };
-  return collectChunks(body, bounds).catch((error: unknown) => {
+  const bounds = { ...pacing, limit, subject: 'The object', declaredBytes, countedBytes };
+  const chunks = await collectChunks(body, bounds).catch((error: unknown) => {
     if (!(error instanceof OverLimit)) throw error;
     // Such a reply does not prove that the object is damaged.
     throw isReply() ? tooLarge(replyBytes, 'The reply') : (sizeLimit?.refuse() ?? error);
   });
+  if (isUnframed(readHeaders())) onUnframed?.(sumBy(chunks, ({ length }) => length));
+  return chunks;
 }
 
 /** An upload of at most this size is sent in one piece. */

@@ -1,6 +1,6 @@
 import { isPortError, messageOf, NoCredentials, PortError } from '../../core/errors.ts';
 import { OverLimit, toClause } from '../../core/limits.ts';
-import { OPEN_FILES } from '../../system/budget.ts';
+import { OPEN_FILES, processBudget } from '../../system/budget.ts';
 import { Semaphore } from '../../system/concurrency.ts';
 import { systemClock, systemRandom } from '../../system/machine.ts';
 import { type Clock, steadyClock } from '../../system/ports.ts';
@@ -87,12 +87,22 @@ export class Requester {
 
   #send<T>(subject: string, access: Access, request: (attempt: Attempt) => Promise<T>): Promise<T> {
     let renewals = this.#renewals;
+    // A store may close a reply that this client has paused. Later attempts are never paused, so only one is excused.
+    let wasPaused = false;
+    let isReserved = false;
+    const onPause = (): void => {
+      wasPaused = true;
+    };
+    const send = (): Promise<T> =>
+      withTimeout(this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs, (one) =>
+        request({ ...one, onPause, isReserved }),
+      );
     const attempt = async (): Promise<T> => {
       if (!this.#hasAnswered) await this.#prepare(subject);
       renewals = this.#renewals;
-      const result = await this.#turns.take(() =>
-        withTimeout(this.#hasAnswered ? this.#requestTimeoutMs : this.#firstAnswerMs, request),
-      );
+      isReserved = wasPaused;
+      // The turn comes first, because the requests that have the turns may be waiting for memory.
+      const result = await this.#turns.take(isReserved ? () => withReservedMemory(send) : send);
       this.#hasAnswered = true;
       return result;
     };
@@ -104,6 +114,8 @@ export class Requester {
         return { failure, mayPass: false };
       }
       const isTimeout = error instanceof TimedOut;
+      const isExcused = wasPaused && !isReserved;
+      this.#hasAnswered ||= wasPaused;
       if (isTimeout && !this.#hasAnswered) this.#silentUntil = systemClock.now() + SILENCE_MS;
       // The SDK's error is not kept as the cause, because it holds the request with its credentials.
       const found = this.#service.describe(error);
@@ -111,7 +123,7 @@ export class Requester {
       this.#hasAnswered ||= found.status !== undefined;
       if (failure.failure === 'denied') await this.#reloadCredentials();
       const mayPass = failure.isTransient || found.isCorrected === true || this.#renewals !== renewals;
-      return { failure, mayPass, isTimeout, found };
+      return { failure, mayPass, isTimeout, isExcused, found };
     };
     return this.#retries.send(access, attempt, explain);
   }
@@ -148,5 +160,16 @@ export class Requester {
     };
     const schedule = { attempts: ORDINARY_ATTEMPTS, everyMs: USUAL_PAUSES.everyMs };
     await retry(this.#clock, schedule, authenticate, (error) => isPortError(error, 'unavailable'));
+  }
+}
+
+/** Waits until the budget has room for a reply of any size. */
+async function withReservedMemory<T>(send: () => Promise<T>): Promise<T> {
+  const read = processBudget.beginRead();
+  try {
+    await read.reserve(Infinity);
+    return await send();
+  } finally {
+    read.end();
   }
 }

@@ -62,6 +62,8 @@ export interface FailedAttempt {
   /** Whether the same request could succeed without a change by the operator. */
   readonly mayPass: boolean;
   readonly isTimeout?: boolean;
+  /** This client may have caused the failure, so the attempt is repeated at once, and is not counted. */
+  readonly isExcused?: boolean;
   /** The response of an object store, which may ask the client to slow down. */
   readonly found?: StoreFailure;
 }
@@ -148,7 +150,11 @@ export class Retries {
   }
 
   /** Returns the pause before the next attempt, or `undefined` if the request has failed. */
-  #pauseAfter(request: RetriedRequest, { found, mayPass, isTimeout }: FailedAttempt): Pause | undefined {
+  #pauseAfter(
+    request: RetriedRequest,
+    { found, mayPass, isTimeout, isExcused }: FailedAttempt,
+  ): Pause | undefined {
+    if (mayPass && isExcused) return { ms: 0, isExtra: false };
     const { clock, pauses } = this.#options;
     const now = clock.now();
     const isInterrupted = this.#ending.aborted;

@@ -1,5 +1,6 @@
 import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
 import { NOT_SENT } from '../../system/network.ts';
+import type { ByteRange } from '../repository.ts';
 import type { StoreFailure } from './bucketFailures.ts';
 import type { ListRequest, Page } from './listing.ts';
 import type { Attempt } from './progress.ts';
@@ -14,7 +15,7 @@ interface Store {
   readonly requests: Pick<Requester, 'read'>;
   readonly client: Pick<Service, 'describe'> & {
     read(name: string, attempt: Attempt): Promise<Uint8Array | undefined>;
-    list(request: ListRequest): AsyncIterable<Pick<Page, 'names'>>;
+    list(request: ListRequest): AsyncIterable<Pick<Page, 'names' | 'sizes'>>;
   };
   readonly prefix: string;
 }
@@ -29,8 +30,10 @@ interface Store {
 export async function download<T>(
   store: Store,
   key: string,
-  request: (attempt: Attempt) => Promise<T>,
+  read: (attempt: Attempt) => Promise<T>,
+  range?: ByteRange,
 ): Promise<T> {
+  const request = withProvenEnd(store, key, read, range);
   const first = await tryDownload(store, key, request);
   if (!isPortError(first)) return first;
   if (!(await servesOthers(store, key))) throw first;
@@ -44,6 +47,49 @@ export async function download<T>(
   });
 }
 
+/**
+ * Limits the size of a download, and fails it if it may have been cut off, because the missing bytes would look like
+ * damage. A listing confirms the length of a reply that does not declare it. If the listing lacks the object, as it
+ * does behind a delete marker, two attempts must agree.
+ */
+function withProvenEnd<T>(
+  store: Store,
+  key: string,
+  read: (attempt: Attempt) => Promise<T>,
+  { from, length }: ByteRange = { from: 0, length: Infinity },
+): (attempt: Attempt) => Promise<T> {
+  let longest: number | undefined;
+  return async (one) => {
+    let received: number | undefined;
+    const onUnframed = (bytes: number): void => {
+      received = bytes;
+    };
+    const result = await read({ ...one, sizeLimit: findSizeLimit(key), onUnframed });
+    if (received === undefined || received === length) return result;
+    const size = await findListedSize(store, key, one);
+    const expected = size === undefined ? longest : Math.min(length, Math.max(0, size - from));
+    if (received === expected) return result;
+    longest = Math.max(longest ?? 0, received);
+    throw new Error(`the connection closed after ${received} bytes, which may not be the whole object`);
+  };
+}
+
+/** The listing is part of the attempt, because a request of its own would wait for a second turn. */
+async function findListedSize(
+  { client, prefix }: Store,
+  key: string,
+  one: Attempt,
+): Promise<number | undefined> {
+  const name = prefix + key;
+  for await (const { names, sizes } of client.list({
+    prefix: name,
+    size: () => 1,
+    send: (list) => list(one),
+  }))
+    return sizes?.[names.indexOf(name)];
+  return undefined;
+}
+
 /** Returns a failure that damage could explain, and throws any other. */
 async function tryDownload<T>(
   { requests, client }: Store,
@@ -53,15 +99,11 @@ async function tryDownload<T>(
   let isSuspect = false;
   const watched = async (one: Attempt): Promise<T> => {
     isSuspect = false;
-    let wasPaused = false;
-    const onPause = (): void => {
-      wasPaused = true;
-    };
     try {
-      return await request({ ...one, sizeLimit: findSizeLimit(key), onPause });
+      return await request(one);
     } catch (error) {
-      // An attempt that timed out was aborted by this client. A store may close a connection that this client paused.
-      if (!one.signal.aborted && !wasPaused) isSuspect = mayBeDamage(client.describe(error));
+      // An attempt that timed out was aborted by this client.
+      if (!one.signal.aborted) isSuspect = mayBeDamage(client.describe(error));
       throw error;
     }
   };
@@ -83,11 +125,8 @@ async function servesOthers(store: Store, key: string): Promise<boolean> {
     const names = await ignorePortError(() => listFirstPage(store, folder));
     if (names === undefined) return false;
     for (const name of names.filter((one) => one !== prefix + key && !tried.has(one))) {
-      const bytes = await ignorePortError(() =>
-        requests.read(`get ${name}`, (one) =>
-          client.read(name, { ...one, sizeLimit: findSizeLimit(name.slice(prefix.length)) }),
-        ),
-      );
+      const request = withProvenEnd(store, name.slice(prefix.length), (one) => client.read(name, one));
+      const bytes = await ignorePortError(() => requests.read(`get ${name}`, request));
       if (bytes !== undefined) return true;
       if (tried.add(name).size === CONTROLS) return false;
     }

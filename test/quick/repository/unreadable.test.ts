@@ -23,8 +23,11 @@ function get(fails: (name: string, reads: number) => object | false, { isPaused 
     },
   };
   const requests = new Requester(client, {}, new VirtualClock());
-  return download({ client, requests, prefix: '' }, 'data/b', ({ onPause }) => {
-    if (isPaused) onPause();
+  return download({ client, requests, prefix: '' }, 'data/b', ({ onPause, isReserved }) => {
+    if (isPaused && !isReserved) {
+      onPause();
+      return Promise.reject(ABORTED);
+    }
     return client.read('data/b');
   });
 }
@@ -42,8 +45,7 @@ test('a damaged neighbour does not hide the damage', async () => {
 });
 
 test('a connection that breaks after this client has paused it is not damage', async () => {
-  const paused = get((name) => name === 'data/b' && ABORTED, { isPaused: true });
-  await expect(paused).rejects.toMatchObject({ failure: 'unavailable' });
+  expect(String(await get(() => false, { isPaused: true }))).toBe('data/b');
 });
 
 test('returns the object if the outage ends', async () => {

@@ -57,7 +57,7 @@ test('an oversized object is an error, and not a missing object', async () => {
 test('a download that declares too many bytes ends at its first chunk', async () => {
   const body = Readable.from([Buffer.of(1), Buffer.of(2)]);
   const reading = withTimeout(60_000, (attempt) =>
-    readChunks(body, attempt, () => INPUT_LIMITS.objectBytes + 1),
+    readChunks(body, attempt, () => ({ 'content-length': String(INPUT_LIMITS.objectBytes + 1) })),
   );
   await expect(reading).rejects.toThrow('The object is larger than 2048 MiB.');
   expect(body.destroyed).toBe(true);

@@ -32,7 +32,9 @@ function download(
   { key = 'a.json', declaredBytes = NaN, timeoutMs = 1_000 } = {},
 ) {
   return withTimeout(timeoutMs, (attempt) =>
-    readChunks(body, { ...attempt, sizeLimit: findSizeLimit(key) }, () => declaredBytes),
+    readChunks(body, { ...attempt, sizeLimit: findSizeLimit(key) }, () => ({
+      'content-length': String(declaredBytes),
+    })),
   );
 }
 

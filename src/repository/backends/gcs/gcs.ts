@@ -21,7 +21,7 @@ import {
 } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import type { ListRequest, Page } from '../listing.ts';
-import { type Attempt, readChunks } from '../progress.ts';
+import { type Attempt, type ReplyHeaders, readChunks } from '../progress.ts';
 import { convertGcsRule } from './lifecycle.ts';
 import { LIMIT_TOKEN_REPLIES } from './tokens.ts';
 import { uploadToGcs } from './upload.ts';
@@ -143,16 +143,16 @@ class GcsClient implements BucketClient {
             ? { validation: false }
             : { start: range.from, end: range.from + range.length - 1 },
         );
-      let declaredBytes = 0;
+      let received: ReplyHeaders = {};
       // The SDK throws an uncaught error if a response arrives for a destroyed stream. Until the response,
       // its own timeout closes the connection.
       body.once('response', ({ headers }) => {
-        declaredBytes = Number(headers['content-length']);
+        received = headers;
         const stop = () => setImmediate(() => body.destroy(new Error('the download stalled')));
         if (attempt.signal.aborted) stop();
         else attempt.signal.addEventListener('abort', stop);
       });
-      return joinBuffers(await readChunks(body, attempt, () => declaredBytes));
+      return joinBuffers(await readChunks(body, attempt, () => received));
     });
   }
 

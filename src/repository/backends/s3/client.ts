@@ -14,7 +14,14 @@ import { readCredentialReply, readXmlReply } from '../../../system/input.ts';
 import { hasProxyVariable } from '../../../system/proxy.ts';
 import type { BucketOptions } from '../bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from '../credentials.ts';
-import { type Attempt, readChunks, SLICE_BYTES, streamUpload } from '../progress.ts';
+import {
+  type Attempt,
+  isUnframed,
+  type ReplyHeaders,
+  readChunks,
+  SLICE_BYTES,
+  streamUpload,
+} from '../progress.ts';
 import { findEnvironmentEndpoint } from './environment.ts';
 import { trustPrivateCa } from './privateCa.ts';
 import { EnvironmentAgent, POOL } from './proxyAgent.ts';
@@ -117,18 +124,17 @@ export function createSender(client: S3Client): Sender {
       (next) => async (args) => {
         // Preparing the first request takes the SDK a while, which must not count against the server.
         attempt.progress();
-        const request = args.request as { body: unknown };
+        const request = args.request as { readonly method: string; body: unknown };
         if (Buffer.isBuffer(request.body) && request.body.length > SLICE_BYTES)
           request.body = streamUpload([request.body], attempt);
         const result = await next(args);
         attempt.progress();
         const response = result.response as RawResponse;
-        const declaredBytes = (): number => Number(response.headers['content-length']);
         const isObject = command instanceof GetObjectCommand && response.statusCode < 300;
         response.body = Readable.from(
           isObject
-            ? await readChunks(response.body, attempt, declaredBytes)
-            : [await readXmlReply(response.body, attempt.progress)],
+            ? await readChunks(response.body, attempt, () => response.headers)
+            : [await readXml(request.method, response, attempt)],
         );
         assertFromStore(response);
         return result;
@@ -142,8 +148,17 @@ export function createSender(client: S3Client): Sender {
 
 interface RawResponse {
   readonly statusCode: number;
-  readonly headers: Readonly<Record<string, string | undefined>>;
+  readonly headers: ReplyHeaders;
   body: Readable;
+}
+
+/** The SDK rejects XML that was cut off, but it would take an empty body for an empty listing. */
+async function readXml(method: string, response: RawResponse, attempt: Attempt): Promise<Buffer> {
+  const xml = await readXmlReply(response.body, attempt);
+  const isExpected = method === 'GET' && response.statusCode === 200;
+  if (isExpected && isUnframed(response.headers) && !/<[^?]/.test(xml.toString('latin1', 0, 1024)))
+    throw new Error('the connection closed before the body of the reply');
+  return xml;
 }
 
 /** The SDK would take a proxy's web page for an empty listing, an object or a successful write. */
