@@ -167,7 +167,7 @@ function archiveText({ archive, findings }: Assessment): string[] {
 }
 
 function totalLossText(assessment: Assessment): string[] {
-  const { ifAllLost, logs, archive, restorePoint, cluster } = assessment;
+  const { ifAllLost, logs, archive, restorePoint, cluster, findings } = assessment;
   if (cluster.engine === 'restate' && !isBackupUnknown(assessment) && isOnlyMetadataSaved(assessment))
     return folded(
       'would cost all work since the cluster was created or restored. `vlog-dr backup` saves it',
@@ -184,13 +184,19 @@ function totalLossText(assessment: Assessment): string[] {
         ? `${entries}, with the playbook restore-in-place: the backups have no moment for \`restore --to\``
         : `every entry (${lostEntries} now): ${hasDamagedBackup ? 'no backup is intact' : 'none is backed up'}`;
   const unknown = unknownLogs ? `. The end of ${logsText(unknownLogs)} is unknown` : '';
+  const reused = findings.filter(({ code }) => code === 'POSITIONS_REUSED' || code === 'BACKUP_DIFFERS');
+  const reusing = [...new Set(reused.flatMap(({ logId }) => logId ?? []))];
+  const displaced =
+    reusing.length > 0
+      ? `. This does not count the earlier entries at the reused positions of ${logsText(reusing)}`
+      : '';
   const alternative =
     newer && newer.lostEntries < lostEntries
       ? `. With --accept-loss for ${logsText(newer.incomplete)}, the incomplete moment of ${momentText(newer.at)} would save ${lostEntries - newer.lostEntries} of those entries`
       : '';
   if (isOnlyMetadataSaved(assessment))
     return folded(`would cost ${cost}${unknown}. \`vlog-dr backup\` saves them`, 'Total loss  WARN  ');
-  return folded(`would cost ${cost}${unknown}${alternative}`, 'Total loss  INFO  ');
+  return folded(`would cost ${cost}${unknown}${displaced}${alternative}`, 'Total loss  INFO  ');
 }
 
 function restoreTimeText({ restoreTime }: Assessment): string[] {

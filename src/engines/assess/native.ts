@@ -28,7 +28,6 @@ import { judgeRestore } from '../../core/native/restoreStatus.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
-import { sumEnds } from '../../repository/native/lineage/restores.ts';
 import type { LogletRef } from '../../repository/native/location.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { Resolver } from '../../repository/native/resolve/resolver.ts';
@@ -39,7 +38,7 @@ import { describeLostWithSameName } from '../native/restore/lineage/sameName.ts'
 import { observeOrigin, observeRecord, summarizeLogs } from '../native/restore/observeRestore.ts';
 import { lastTestRestore, newestPoint } from './backups.ts';
 import { WatchedReads } from './failedReads.ts';
-import { observeArchive } from './nativeArchive.ts';
+import { measureCut, observeArchive } from './nativeArchive.ts';
 import { assessData } from './nativeData.ts';
 import { assessReplacement, assessRestore, findRestoredCut } from './totalLoss.ts';
 
@@ -131,7 +130,7 @@ export async function assessNative(
     const end = cut?.logs.find((log) => log.logId === logId)?.end;
     return end !== undefined && data.get(logId)?.upTo === end;
   });
-  const newest = cut && isAtCut ? { at: cut.at, entries: sumEnds(cut.logs) } : undefined;
+  const newest = cut && isAtCut ? measureCut(cut) : undefined;
   const isUnread = findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
   // Without its register, a log's backups were not compared with its chain.
   const isUnexamined =

@@ -4,6 +4,7 @@ import { applyRestore } from '../../../src/commands/restore/native/log/apply.ts'
 import { observeAndPlan } from '../../../src/commands/restore/native/log/plan.ts';
 import { nextCommand } from '../../../src/core/commandLine.ts';
 import { logletId } from '../../../src/core/ids.ts';
+import { recordMoment } from '../../../src/engines/native/archive/recordMoment.ts';
 import { backupData } from '../../../src/engines/native/backup/backupData.ts';
 import { createNativePoint } from '../../../src/engines/native/backup/createPoint.ts';
 import { findPrunableData } from '../../../src/engines/native/backup/pruneData.ts';
@@ -11,6 +12,7 @@ import { prepareDataBackup } from '../../../src/engines/native/backup/repairData
 import { openExport } from '../../../src/engines/native/observe/heldEntries.ts';
 import { heldLog } from '../../../src/engines/native/observe/observePoint.ts';
 import { observeReconfigure } from '../../../src/engines/native/reconfigure/observe.ts';
+import { findOwnPast } from '../../../src/engines/native/restore/choosePoint.ts';
 import { verify } from '../../../src/engines/native/verify/verify.ts';
 import { reportDamage } from '../../../src/repository/checks/reportDamage.ts';
 import { objectKey } from '../../../src/repository/native/data/format.ts';
@@ -115,6 +117,42 @@ describe.each(EVERY_LAYOUT)('a %s loglet that ends below its backup', (layout) =
     expect(await exported(world)).toEqual(['c', 'd', 'e']);
     expect(await backUp()).toMatchObject({ outcome: 'done', upTo: 7n });
     expect(await texts(client())).toEqual(['first', 'a', 'b', 'w', 'x', 'y', 'z']);
+  });
+});
+
+describe('after a client has reused the positions of a restore point', () => {
+  async function reused(): Promise<World> {
+    const world = await logEndingIn('native');
+    await world.append('a', 'b');
+    const putBack = world.takeCopy();
+    await world.append('c', 'd', 'e');
+    await createPoint(world);
+    putBack();
+    await world.cluster.clock.sleep(1_000);
+    await world.append('w');
+    return world;
+  }
+
+  async function findLatest({ ops, archive }: World): Promise<number> {
+    return (await findOwnPast(ops, new RestorePoints(archive.repository), 'latest')).point.at;
+  }
+
+  test('assess names the later moment that a restore chooses, and the entries that it lacks', async () => {
+    const world = await reused();
+    const deps = { cluster: world.ops, archive: world.archive, writtenBy: 'a test' };
+    const { at } = await recordMoment(deps, await backupData(deps, [LOG]));
+    const assessment = await assess(world.ops);
+    expect(await findLatest(world)).toBe(at);
+    expect(assessment.ifAllLost).toEqual({ restorableAt: at, lostEntries: 0n });
+    expect(printedAssessment(assessment).replace(/\s+/g, ' ')).toContain(
+      'This does not count the earlier entries at the reused positions of log 1',
+    );
+  });
+
+  test('assess counts the new entries as lost until they are backed up', async () => {
+    const world = await reused();
+    const { ifAllLost } = await assess(world.ops);
+    expect(ifAllLost).toEqual({ restorableAt: await findLatest(world), lostEntries: 1n });
   });
 });
 

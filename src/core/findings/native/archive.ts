@@ -1,6 +1,6 @@
 import type { Span } from '../../archive.ts';
 import { nextCommand } from '../../commandLine.ts';
-import { largest, omitUndefined } from '../../compare.ts';
+import { largest, omitUndefined, smallest } from '../../compare.ts';
 import type { LogId, LogletId } from '../../ids.ts';
 import type { IncompleteMoment } from '../../native/incompleteMoment.ts';
 import { MAX_LAG_MS } from '../../restate/restore/archiveReport.ts';
@@ -9,13 +9,26 @@ import type { Assessment } from '../assessment.ts';
 import type { Finding } from '../finding.ts';
 import { severityOf } from '../finding.ts';
 
+/** How far a moment or a restore point reaches. */
+export interface CutExtent {
+  readonly at: number;
+  /** The sum of its logs' ends. */
+  readonly entries: bigint;
+  /** The end of each log, and the loglet of its last entry. After a routine check, these may be earlier ends. */
+  readonly ends: readonly {
+    readonly logId: LogId;
+    readonly end: bigint;
+    readonly logletId: LogletId | undefined;
+  }[];
+}
+
 /** The backups that remain after the loss of every server. */
 export interface ArchiveState {
   /** Absent if no follower has archived a moment. */
   readonly report?: NonNullable<Assessment['archive']>;
   readonly isFollowed?: boolean;
-  /** The newest moment or restore point that can be restored. `entries` is the sum of its logs' ends. */
-  readonly newest?: { readonly at: number; readonly entries: bigint };
+  /** The newest moment or restore point that can be restored. */
+  readonly newest?: CutExtent;
   /** The newest moment, if it is incomplete. */
   readonly newer?: (IncompleteMoment & { readonly entries: bigint }) | undefined;
   /** The entries that are not in data objects yet. */
@@ -63,14 +76,14 @@ export function estimateTotalLoss(
   const sum = (count: (log: Assessment['logs'][number]) => bigint): bigint =>
     logs.reduce((total, log) => total + largest(0n, count(log)), 0n);
   const { newest, newer } = state;
-  const known = sum(({ tail, data, trimPoint }) => tail ?? data?.upTo ?? trimPoint);
+  const known = sum(findKnownEnd);
   const lostEntries =
     newest === undefined
       ? sum(
           ({ logId, tail, data, trimPoint }) =>
             (tail ?? 0n) - (data?.upTo ?? trimPoint) - (heldLater.get(logId) ?? 0n),
         )
-      : largest(0n, known - newest.entries);
+      : largest(0n, known - newest.entries + countSurplus(newest, logs));
   const alternative =
     newer !== undefined && newer.entries > (newest?.entries ?? 0n)
       ? { at: newer.at, incomplete: newer.incomplete, lostEntries: largest(0n, known - newer.entries) }
@@ -80,4 +93,19 @@ export function estimateTotalLoss(
     lostEntries,
     ...omitUndefined({ unknownLogs: unknownLogs.length > 0 ? unknownLogs : undefined, newer: alternative }),
   };
+}
+
+function findKnownEnd({ tail, data, trimPoint }: Assessment['logs'][number]): bigint {
+  return tail ?? data?.upTo ?? trimPoint;
+}
+
+/** Counts the entries of a cut that the logs do not have, as after a rollback. They do not make up for lost ones. */
+function countSurplus({ ends }: CutExtent, logs: Assessment['logs']): bigint {
+  const byId = new Map(logs.map((log) => [log.logId, log]));
+  return ends.reduce((total, { logId, end, logletId }) => {
+    const log = byId.get(logId);
+    const segmentEnd = log?.segments.find((segment) => segment.logletId === logletId)?.end;
+    const shared = log === undefined ? 0n : smallest(segmentEnd ?? end, findKnownEnd(log));
+    return total + largest(0n, end - shared);
+  }, 0n);
 }

@@ -5,6 +5,7 @@ import { formatTime, listGaps, parseMoment, parseTime, resolveMoment } from '../
 import { compareGenerations, sameGeneration } from '../../../core/native/generation.ts';
 import { joinRanges } from '../../../repository/native/moments/check.ts';
 import { findIncompleteMoment, viewIncomplete } from '../../../repository/native/moments/incomplete.ts';
+import type { Moment } from '../../../repository/native/moments/moment.ts';
 import {
   type ArchivedMoment,
   type FoundMoment,
@@ -13,6 +14,7 @@ import {
   newestFirst,
 } from '../../../repository/native/moments/moments.ts';
 import {
+  type ArchiveLocation,
   listPeriods,
   listRecentPeriods,
   outlinePeriods,
@@ -86,10 +88,21 @@ export async function searchCuts(
   at: number,
 ): Promise<Searched<StoredCut>> {
   const found = await findArchivedMoment({ repository: points.repository, clusterId }, { at });
-  const archived = found.moment && toCut(clusterId, found.moment);
   const { cut: point, damaged } = await readNewestPoint(points, clusterId, at);
-  const isMomentLater = archived && (!point || (await compareCuts(points.repository, archived, point)) > 0);
-  return { cut: isMomentLater ? archived : point, damaged: [...listDamaged(clusterId, found), ...damaged] };
+  const { moment } = found;
+  const isLater =
+    moment && (await isMomentLater({ repository: points.repository, clusterId }, moment, point));
+  const cut = isLater ? toCut(clusterId, moment) : point;
+  return { cut, damaged: [...listDamaged(clusterId, found), ...damaged] };
+}
+
+/** Decides whether a restore takes a cluster's newest moment instead of its newest restore point. */
+export async function isMomentLater(
+  location: ArchiveLocation,
+  moment: Moment,
+  point: NativePoint | undefined,
+): Promise<boolean> {
+  return point === undefined || (await compareCuts(location, moment, point)) > 0;
 }
 
 function listDamaged(clusterId: ClusterId, { damage }: FoundMoment): UnusableCuts[] {
@@ -157,25 +170,29 @@ export async function findExactCut(
 }
 
 function toCut(clusterId: ClusterId, moment: ArchivedMoment): MomentCut {
-  const logs = [...moment.logs].map(([logId, { layout, end }]) => ({ logId, end, chain: layout.chain }));
+  const logs = listLogs(moment);
   return { id: moment.id, at: moment.at, cluster: { id: clusterId, name: moment.clusterName }, logs, moment };
 }
 
+function listLogs({ logs }: Moment): MomentCut['logs'] {
+  return [...logs].map(([logId, { layout, end }]) => ({ logId, end, chain: layout.chain }));
+}
+
 /** Different machines have dated the two cuts, so their times decide only if their logs are the same. */
-async function compareCuts(repository: Repository, cut: MomentCut, point: NativePoint): Promise<number> {
+async function compareCuts(location: ArchiveLocation, moment: Moment, point: NativePoint): Promise<number> {
   const others = new Map(point.logs.map((log) => [log.logId, log]));
   let byVersions = 0;
-  for (const log of cut.logs) {
+  for (const log of listLogs(moment)) {
     const other = others.get(log.logId);
     if (other === undefined) continue;
     const order = compareLogs(log, other);
     if (order === 0) continue;
     const byEnds = ascending(log.end, other.end);
-    if (Math.sign(order) === byEnds || !(await hasSameLastSegment(repository, cut, other))) return order;
+    if (Math.sign(order) === byEnds || !(await hasSameLastSegment(location, moment, other))) return order;
     if (byEnds !== 0) return byEnds;
     byVersions ||= order;
   }
-  return cut.logs.length - point.logs.length || byVersions || cut.at - point.at;
+  return moment.logs.size - point.logs.length || byVersions || moment.at - point.at;
 }
 
 /**
@@ -183,13 +200,13 @@ async function compareCuts(repository: Repository, cut: MomentCut, point: Native
  * version therefore shows the later cut only if it has a new segment.
  */
 async function hasSameLastSegment(
-  repository: Repository,
-  { cluster, moment }: MomentCut,
+  location: ArchiveLocation,
+  moment: Moment,
   { logId, chain }: NativePoint['logs'][number],
 ): Promise<boolean> {
   const layout = moment.logs.get(logId)?.layout;
   if (layout === undefined || !sameGeneration(layout.chain.generation, chain.generation)) return false;
-  const found = await findDocument({ repository, clusterId: cluster.id }, { logId, ...chain });
+  const found = await findDocument(location, { logId, ...chain });
   const snapshot = found && asSnapshot(found);
   if (snapshot === undefined || 'problem' in snapshot) return false;
   return snapshot.document.chain.segments.at(-1)?.logletId === layout.segments.at(-1)?.logletId;
