@@ -127,3 +127,8 @@ export interface DisplacedEntries extends Span {
   readonly logletId: LogletId;
   readonly index: number;
 }
+
+/** If the name of an unusable object is unknown, `key` is its folder, whose other objects may be intact. */
+export function describeUnusable({ key, state }: { readonly key: string; readonly state: string }): string {
+  return key.endsWith('/') ? `An object in ${key} is missing or damaged.` : `${key} is ${state}.`;
+}

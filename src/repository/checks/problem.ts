@@ -1,4 +1,6 @@
+import { describeUnusable } from '../../core/archive.ts';
 import { capital } from '../../core/text.ts';
+
 /** An object that a backup needs and that cannot be used. */
 export interface ObjectProblem {
   readonly key: string;
@@ -8,7 +10,7 @@ export interface ObjectProblem {
 }
 
 export function describeProblem({ key, state, problem }: ObjectProblem): string {
-  return `${key} is ${state}. ${problem}`;
+  return `${describeUnusable({ key, state })} ${problem}`;
 }
 
 export function toMissing(key: string, problem: string): ObjectProblem {

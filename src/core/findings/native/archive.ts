@@ -1,4 +1,4 @@
-import type { Span } from '../../archive.ts';
+import { describeUnusable, type Span } from '../../archive.ts';
 import { nextCommand } from '../../commandLine.ts';
 import { largest, omitUndefined, smallest } from '../../compare.ts';
 import type { LogId, LogletId } from '../../ids.ts';
@@ -46,7 +46,7 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
     found.push({
       code: 'ARCHIVE_DAMAGED',
       message:
-        `${first.key} is ${first.state}. ${first.problem} ` +
+        `${describeUnusable(first)} ${first.problem} ` +
         `No archived moment${range ? ` after ${momentText(range.until)}` : ''} can be restored. ` +
         `${state.isFollowed ? 'The follower' : 'A backup'} uploads the entries again if the LogServers still have them.`,
       ...(!state.isFollowed && { next: nextCommand('backup') }),

@@ -36,7 +36,10 @@ test('assess sees the loss of an object that only the later moments of an open p
   const before = (await assess(site.open().cluster)).archive?.restorable;
   await site.world.repository.delete((await site.listObjects()).find((key) => key.includes('/late/')));
 
-  const { archive } = await assess(site.open().cluster);
+  const { archive, findings } = await assess(site.open().cluster);
+  expect(findings.find(({ code }) => code === 'ARCHIVE_DAMAGED')?.message).toMatch(
+    /^An object in \S+ is missing or damaged\. No intact object/,
+  );
   expect(archive?.restorable.at(-1)?.until).toBeLessThan(before?.at(-1)?.until);
   expect(archive?.restorable).toEqual((await checkMoments(site.open().archive))?.restorable);
   expect(archive?.problems).toMatchObject([{ problem: 'No intact object holds position 0 of log late.' }]);
