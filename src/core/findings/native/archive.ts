@@ -104,7 +104,8 @@ function countSurplus({ ends }: CutExtent, logs: Assessment['logs']): bigint {
   const byId = new Map(logs.map((log) => [log.logId, log]));
   return ends.reduce((total, { logId, end, logletId }) => {
     const log = byId.get(logId);
-    const segmentEnd = log?.segments.find((segment) => segment.logletId === logletId)?.end;
+    // The end of the last segment is not final.
+    const segmentEnd = log?.segments.slice(0, -1).find((segment) => segment.logletId === logletId)?.end;
     const shared = log === undefined ? 0n : smallest(segmentEnd ?? end, findKnownEnd(log));
     return total + largest(0n, end - shared);
   }, 0n);
