@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } fro
 import { openAzureRepository } from '../../../src/repository/backends/azure.ts';
 import { openGcsRepository } from '../../../src/repository/backends/gcs/gcs.ts';
 import { openS3Repository } from '../../../src/repository/backends/s3/s3.ts';
+import { processBudget } from '../../../src/system/budget.ts';
 import { toArray } from '../../../src/system/concurrency.ts';
 import { listenForTest } from '../../support/loopback.ts';
 
@@ -115,3 +116,22 @@ describe.each(['s3', 'az', 'gs'] as const)('%s', (scheme) => {
     },
   );
 });
+
+test.each(['s3', 'az'] as const)(
+  '%s reserves memory for a listing that broke during a pause',
+  async (scheme) => {
+    const responses: ServerResponse[] = [];
+    const reserve = vi.fn(async () => void responses[0].destroy());
+    const spy = vi.spyOn(processBudget, 'beginRead').mockReturnValue({ reserve, end: () => {} });
+    onTestFinished(() => spy.mockRestore());
+    const server = createServer((_, response) => {
+      if (responses.push(response) === 1) response.writeHead(200).write('<');
+      else send(response, 'length', toListing(scheme, ['data/a']));
+    });
+    const endpoint = `http://127.0.0.1:${(await listenForTest(server)).port}`;
+    const repository = await OPENERS[scheme](`${scheme}://bucket`, { endpoint, firstAnswerMs: 30_000 });
+    onTestFinished(() => repository.close());
+    expect(await toArray(repository.list('data/'))).toEqual(['data/a']);
+    expect(reserve.mock.calls).toEqual([[1, expect.any(Function)], [Infinity]]);
+  },
+);
