@@ -2,8 +2,10 @@ import { isDeepStrictEqual } from 'node:util';
 import type { AnyConfig } from '../../config/config.ts';
 import { asFailure, type Failure, isFailure } from '../../core/errors.ts';
 import type { Difference } from '../../core/findings/differences.ts';
+import type { StoreInUse } from '../../core/restate/nodes/storeInUse.ts';
 import { listOf } from '../../core/text.ts';
 import type { CheckResults } from '../../repository/checks/documents.ts';
+import { recordStoreInUse } from '../../repository/checks/storeMismatch.ts';
 import { openStoreRecords, type StoreRecord } from '../../repository/checks/storeRecord.ts';
 import {
   compareMembers,
@@ -31,6 +33,8 @@ export interface Comparison {
   readonly failure?: Failure | undefined;
   /** Set if the nodes of a Restate cluster could not be asked. */
   readonly isIncomplete?: boolean;
+  /** The store that the nodes of a Restate cluster have reported. */
+  readonly inUse?: StoreInUse;
   /** The newest record in the repository, and the description of the running store if it differs from that. */
   readonly record?: StoreRecord | undefined;
   readonly unrecorded?: StoreRecord | undefined;
@@ -52,13 +56,14 @@ export async function compareConfig(
 ): Promise<Comparison> {
   if (connection.engine === 'native') return await compareStore(connection, options);
   const { compareRestate } = await import('../restate/observe/compareConfig.ts');
-  const [store, { differences, isComplete }] = await Promise.all([
+  const [store, { differences, isComplete, inUse }] = await Promise.all([
     compareStore(connection, options),
     compareRestate(connection, options.patienceMs ?? Infinity),
   ]);
   // The members of an etcd that the nodes do not use are of no interest.
-  if (differences.some(({ subject }) => subject === 'store')) return { ...NO_DIFFERENCES, differences };
-  return { ...store, differences: [...store.differences, ...differences], isIncomplete: !isComplete };
+  if (differences.some(({ subject }) => subject === 'store'))
+    return { ...NO_DIFFERENCES, differences, inUse };
+  return { ...store, differences: [...store.differences, ...differences], isIncomplete: !isComplete, inUse };
 }
 
 async function compareStore(
@@ -126,6 +131,14 @@ export async function recordStore(connection: AnyConnection, { unrecorded }: Com
     : (await connection.cluster.registers.readAll()).size > 0;
   if (hasRegisters) await records.add(unrecorded, (isNative ? connection.cluster : connection).clock.now());
   return hasRegisters;
+}
+
+/** A backup of the registers records this too, but the nodes can lose the configured store without changing a register. */
+export async function recordMismatch(connection: AnyConnection, { inUse }: Comparison): Promise<void> {
+  if (connection.engine === 'native' || inUse === undefined) return;
+  const { backups, fingerprint, clock } = connection;
+  if (backups !== undefined && fingerprint !== undefined)
+    await recordStoreInUse(backups.repository, fingerprint, { inUse, now: clock.now() });
 }
 
 /** Whether the running store differs from its record only in the revisions of its members. */

@@ -1,6 +1,6 @@
 import { causeOf } from '../../core/errors.ts';
 import type { StoreRecord } from '../../repository/checks/storeRecord.ts';
-import { compareConfig, isOnlyProgress, recordStore } from '../clusters/compareConfig.ts';
+import { compareConfig, isOnlyProgress, recordMismatch, recordStore } from '../clusters/compareConfig.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
 import { runTask, type TaskContext } from '../common/follow/loop.ts';
 
@@ -25,6 +25,7 @@ export async function watchDifferences(
       if (messages.length > 0) alarms.update('configOutdated', null, messages.join(' '));
       else if (comparison.failure === undefined && !comparison.isIncomplete)
         alarms.clear(null, 'configOutdated');
+      await recordMismatch(connection, comparison);
       record = comparison.record;
       const isDue = clock.now() - recordedAt >= REVISIONS_EVERY_MS || !isOnlyProgress(comparison);
       if (isDue && (await recordStore(connection, comparison)))

@@ -21,6 +21,7 @@ import { refuseDivergence } from '../../../engines/common/memberAgreement.ts';
 import type { EtcdRemains } from '../../../engines/metastore/restateRemains.ts';
 import type { RestateConnection } from '../../../engines/restate/connection.ts';
 import { assertMayBeRebuilt } from '../../../engines/restate/moments/lineage/replacement.ts';
+import { CONFIGURED_STORE, recallMismatch } from '../../../engines/restate/observe/compareConfig.ts';
 import type { RestateExtra, RestateObservation } from '../../../engines/restate/observe/observe.ts';
 import { finishPlan } from '../../../plans/flow.ts';
 import type { App } from '../../shared/app.ts';
@@ -50,6 +51,8 @@ export async function rebuildRegisters(
   const evidence = evidenceFrom(app, options);
   // This comes first, because an observation calls the partitions.
   let ifNotReplaced = await assertMayBeRebuilt(connection, evidence);
+  if (evidence.useRepository && !options.list('acceptUnproven').includes(CONFIGURED_STORE))
+    await assertNotMoved(connection);
   const stage = app.reporter.stage('querying every node');
   const extra = { ...evidence, stated };
   const observation = await observeForRebuild(connection, extra, newEtcd && remains);
@@ -88,6 +91,16 @@ export async function rebuildRegisters(
   });
   assertListed(plan, observation);
   return finishPlan(app, connection, { plan, evidence, kind: registersKind }, options);
+}
+
+/** Nodes that report their store are believed, and the rebuild then writes through them. */
+async function assertNotMoved(connection: RestateConnection): Promise<void> {
+  const mismatch = await recallMismatch(connection);
+  if (mismatch === undefined || (await connection.cluster.locateStore()).is !== 'unknown') return;
+  throw refusal('E_CONFIG', {
+    message: mismatch.message,
+    hint: 'Correct `metaStore`, and run `vlog-dr assess`.',
+  });
 }
 
 async function assertEtcdInUse({ cluster }: RestateConnection): Promise<void> {

@@ -12,6 +12,12 @@ export interface StoreLocation {
   readonly endpoints: readonly string[];
 }
 
+/** The nodes use `store`, while the configuration names `configured`. */
+export interface StoreMismatch {
+  readonly store: StoreLocation;
+  readonly configured: StoreLocation;
+}
+
 /**
  * - `configured`: the nodes use the store that the configuration names.
  * - `other`: they use `store` instead.
@@ -20,7 +26,7 @@ export interface StoreLocation {
  */
 export type StoreInUse =
   | { readonly is: 'configured' | 'unknown' }
-  | { readonly is: 'other'; readonly store: StoreLocation }
+  | ({ readonly is: 'other' } & StoreMismatch)
   | { readonly is: 'several'; readonly stores: readonly StoreLocation[] };
 
 /** Judges by the settings alone, so an `other` etcd may be the configured one under other names. */
@@ -32,10 +38,19 @@ export function compareSettings(configured: StoreLocation, settings: readonly No
   const [store] = stores;
   if (store === undefined) return { is: 'unknown' };
   if (stores.length > 1) return { is: 'several', stores };
-  const isSame =
-    store.kind === configured.kind &&
-    (store.kind !== 'etcd' || store.endpoints.some((one) => configured.endpoints.some(hasHostOf(one))));
-  return isSame ? { is: 'configured' } : { is: 'other', store };
+  return isSameStore(store, configured) ? { is: 'configured' } : { is: 'other', store, configured };
+}
+
+/** A configuration that has changed since then was corrected, or names a store to which the operator is moving. */
+export function isUncorrected(earlier: StoreMismatch, configured: StoreLocation): boolean {
+  return isSameStore(earlier.configured, configured) && !isSameStore(earlier.store, configured);
+}
+
+function isSameStore(store: StoreLocation, other: StoreLocation): boolean {
+  return (
+    store.kind === other.kind &&
+    (store.kind !== 'etcd' || store.endpoints.some((one) => other.endpoints.some(hasHostOf(one))))
+  );
 }
 
 /** Restate's settings usually name no scheme. */

@@ -1,7 +1,7 @@
 import { nextCommand } from '../../../core/commandLine.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import type { Assessment } from '../../../core/findings/assessment.ts';
-import { type Difference, reportDifferences } from '../../../core/findings/differences.ts';
+import { type Difference, withDifferences } from '../../../core/findings/differences.ts';
 import { isFull } from '../../../core/findings/metaStore.ts';
 import { findSplitStore, isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
 import { hasStopped } from '../../../core/findings/restate/clusterState.ts';
@@ -145,11 +145,8 @@ export async function assessOnce(
     ],
   });
   const revised = await withRepository(context, { observation, findings: checked });
-  const differences = reportDifferences((await given.differences) ?? []).filter(({ message }) =>
-    // A check reports a difference itself if it keeps the store from being read.
-    revised.every((finding) => finding.message !== message),
-  );
-  const findings = [...revised, ...(reads?.report(revised) ?? []), ...differences];
+  const differences = (await given.differences) ?? [];
+  const findings = withDifferences([...revised, ...(reads?.report(revised) ?? [])], differences);
   const isUnusable =
     store.state !== 'serves' && isStoreHidden({ ...state, storeAccessFailure: store.accessFailure });
   // If the nodes know no log, only the repository can show whether to rebuild or to restore.

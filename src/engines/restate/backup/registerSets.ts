@@ -3,6 +3,7 @@ import { attempt, DrError, isPortError, NOTHING_WRITTEN, reasonOf } from '../../
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { withholdsPartitions } from '../../../core/restate/sets.ts';
 import { CHAINS, NODES, PARTITIONS } from '../../../core/restate/values.ts';
+import { recordStoreInUse } from '../../../repository/checks/storeMismatch.ts';
 import { idOf, type SetOwner } from '../../../repository/restate/registerSets.ts';
 import type { Runtime } from '../../../system/ports.ts';
 import type { RegistersBackup } from '../../common/restateReports.ts';
@@ -26,13 +27,14 @@ export function logsIn(set: RegisterSet): { readonly logId: string; readonly ver
 
 export async function saveSet(
   { backups, cluster }: Pick<BackedUpRestate, 'backups' | 'cluster'>,
-  { owner, set: taken, source, because }: TakenSet,
+  { owner, set: taken, source, because, inUse }: TakenSet,
 ): Promise<RegistersBackup> {
   const set =
     source === 'caches'
       ? await withoutForeignRegisters(cluster, taken, await readNewestRegisters(backups, owner.fingerprint))
       : taken;
   const { outcome, ref } = await backups.write(owner, set, source);
+  await recordStoreInUse(backups.repository, owner.fingerprint, { inUse, now: ref.takenAt });
   return {
     id: idOf(ref.key),
     outcome,

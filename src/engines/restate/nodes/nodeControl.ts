@@ -1,10 +1,14 @@
 import { z } from 'zod';
 import { DrError } from '../../../core/errors.ts';
 import type { NodeEvidence, NodeIdent } from '../../../core/restate/evidence.ts';
+import { describeStore } from '../../../core/restate/nodes/storeInUse.ts';
 import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
+import { inflect, listed } from '../../../core/text.ts';
+import type { Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
+import { detectStoreKind } from '../observe/locateStore.ts';
 
 /** Finds the location of a node that must be stopped and started. */
 export function locateNode(locations: readonly NodeLocation[], name: string): NodeLocation {
@@ -27,6 +31,9 @@ export async function restartNode(processControl: NodeControl, name: string): Pr
 /** Nodes poll for metadata every ten seconds, and open their stores before they answer. */
 const JOINING = { forMs: 120_000, everyMs: 100 };
 
+/** By then, a node that waits for its store has looked there twice. */
+const WARN_AFTER_MS = 20_000;
+
 /** Polls the nodes until `isDone` accepts their answers or the time is up, and returns the last answers. */
 export function pollNodes(
   { cluster, clock }: RestateContext,
@@ -46,7 +53,7 @@ export function identAt(nodes: readonly NodeEvidence[], address: string): NodeId
  * of those that did not.
  */
 export async function awaitNodesJoined(
-  context: RestateContext,
+  context: RestateContext & { readonly reporter?: Reporter | undefined },
   expected: readonly NodeLocation[],
   isCurrent: (versions: NodeIdent['versions']) => boolean,
 ): Promise<string[]> {
@@ -55,7 +62,36 @@ export async function awaitNodesJoined(
       const ident = identAt(nodes, address);
       return ident?.node !== undefined && isCurrent(ident.versions) ? [] : [name];
     });
-  return findMissing(await pollNodes(context, (nodes) => findMissing(nodes).length === 0));
+  let warnAt = context.clock.now() + WARN_AFTER_MS;
+  const haveJoined = (nodes: readonly NodeEvidence[]): boolean => {
+    const waiting = expected.filter(({ address }) => {
+      const ident = identAt(nodes, address);
+      return ident !== undefined && ident.node === undefined;
+    });
+    if (waiting.length > 0 && context.clock.now() >= warnAt) {
+      context.reporter?.warn(describeWaiting(context, waiting));
+      warnAt = Infinity;
+    }
+    return findMissing(nodes).length === 0;
+  };
+  return findMissing(await pollNodes(context, haveJoined));
+}
+
+/** A node reports its settings only after it has joined, so the operator must compare them. */
+function describeWaiting(
+  { cluster: { registers } }: RestateContext,
+  waiting: readonly NodeLocation[],
+): string {
+  const store = describeStore({
+    kind: detectStoreKind(registers),
+    endpoints: registers.description.endpoints,
+  });
+  return (
+    `${listed(waiting.map(({ name }) => name))} ${inflect(waiting.length, 'has', 'have')} not joined the cluster yet, ` +
+    `and may be using another metadata store than ${store}. Check \`metadata-client\` in the settings of Restate. ` +
+    'If that setting is wrong, correct it and restart the node. If `metaStore` in the configuration of vlog-dr is ' +
+    'wrong, interrupt this command, correct it, and run the command again.'
+  );
 }
 
 /** A node that keeps exiting has another problem, which the wait for the nodes reports. */

@@ -2,6 +2,7 @@ import type { Difference } from '../../../core/findings/differences.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
 import {
   describeStore,
+  isUncorrected,
   type StoreInUse,
   type StoreLocation,
 } from '../../../core/restate/nodes/storeInUse.ts';
@@ -13,9 +14,10 @@ import {
 } from '../../../core/restate/nodes/unlistedNodes.ts';
 import type { NodesConfiguration } from '../../../core/restate/values.ts';
 import { inflect, listed, listOf } from '../../../core/text.ts';
+import { readStoreMismatch } from '../../../repository/checks/storeMismatch.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { RestateConnection } from '../connection.ts';
-import { orUnreadable, readNewestRegisters } from './backedUp.ts';
+import { orUnreadable, readBackedUp, readNewestRegisters } from './backedUp.ts';
 import { splitAnswers } from './discovery.ts';
 
 /**
@@ -32,39 +34,65 @@ export interface RestateComparison {
   readonly differences: readonly Difference[];
   /** False if no node has said which store it uses. A difference may then have gone unnoticed. */
   readonly isComplete: boolean;
+  readonly inUse: StoreInUse;
 }
 
 /** Changes nothing. Leaves out the parts that take longer than `patienceMs`. */
 export async function compareRestate(connection: Compared, patienceMs: number): Promise<RestateComparison> {
   const { cluster, clock, config } = connection;
   const { metaStore } = config;
-  const configured = {
-    kind: metaStore.kind,
-    endpoints: metaStore.kind === 'etcd' ? metaStore.endpoints : [],
-  };
   const limit = <T>(work: Promise<T>) =>
     patienceMs === Infinity ? work : waitAtMost(clock, patienceMs, work);
   const [inUse = { is: 'unknown' } as const, members] = await Promise.all([
     limit(cluster.locateStore()),
     limit(observeMembers(connection)),
   ]);
+  const recorded = inUse.is === 'unknown' ? await limit(recallMismatch(connection)) : undefined;
   // The roles are only a substitute for the settings, which a node reports once it has joined.
   const isNotBuiltIn =
     inUse.is === 'unknown' &&
+    recorded === undefined &&
     metaStore.kind === 'builtin' &&
     members !== undefined &&
     lacksMetadataServers(listAnswered(members.observed), members.nodes);
   return {
     differences: listOf<Difference>(
-      describeStoreInUse(inUse, configured),
+      describeStoreInUse(inUse) ?? recorded,
       isNotBuiltIn && { subject: 'store', message: NO_METADATA_SERVERS },
       members && compareNodes(members.nodes, config.nodes),
     ),
     isComplete: inUse.is !== 'unknown' && members !== undefined,
+    inUse,
   };
 }
 
-function describeStoreInUse(inUse: StoreInUse, configured: StoreLocation): Difference | undefined {
+/** The subject of `--accept-unproven` with which the operator states that the nodes use the configured store again. */
+export const CONFIGURED_STORE = 'metastore';
+
+/** Returns the mismatch that a backup has recorded, for the time when no node can say which store it uses. */
+export async function recallMismatch(connection: Compared): Promise<Difference | undefined> {
+  const { backups, config } = connection;
+  if (backups === undefined) return undefined;
+  const { value: earlier } = await orUnreadable(async () => {
+    const fingerprint = connection.fingerprint ?? (await readBackedUp(connection))?.fingerprint;
+    return fingerprint === undefined ? undefined : await readStoreMismatch(backups.repository, fingerprint);
+  });
+  if (earlier === undefined) return undefined;
+  const { metaStore } = config;
+  const configured = {
+    kind: metaStore.kind,
+    endpoints: metaStore.kind === 'etcd' ? metaStore.endpoints : [],
+  };
+  if (!isUncorrected(earlier, configured)) return undefined;
+  const message =
+    `When a backup last asked the nodes, they kept their metadata in ${describeStore(earlier.store)}, but the ` +
+    `configuration names ${describeStore(configured)}. ${adviseNaming(earlier.store)} If you have since changed ` +
+    '`metadata-client` in the settings of the nodes, name that store instead. If they now use the configured ' +
+    `store, run \`vlog-dr rebuild-metastore --accept-unproven ${CONFIGURED_STORE}\`.`;
+  return { subject: 'store', message, isRecorded: true };
+}
+
+function describeStoreInUse(inUse: StoreInUse): Difference | undefined {
   if (inUse.is === 'several') {
     const message =
       `The nodes use different metadata stores: ${listed(inUse.stores.map(describeStore))}. The backups have only one ` +
@@ -72,18 +100,22 @@ function describeStoreInUse(inUse: StoreInUse, configured: StoreLocation): Diffe
     return { subject: 'store', message };
   }
   if (inUse.is !== 'other') return undefined;
-  const { kind, endpoints } = inUse.store;
+  const message =
+    `The nodes keep their metadata in ${describeStore(inUse.store)}, but the configuration names ` +
+    `${describeStore(inUse.configured)}. vlog-dr can reach the right store only while a node is running. ` +
+    adviseNaming(inUse.store);
+  return { subject: 'store', message };
+}
+
+function adviseNaming({ kind, endpoints }: StoreLocation): string {
   const keys = listOf(
     `kind: ${kind}`,
     kind === 'etcd' && `endpoints: [${endpoints.map((one) => `"${one}"`).join(', ')}]`,
   );
-  const message = listOf(
-    `The nodes keep their metadata in ${describeStore(inUse.store)}, but the configuration names ` +
-      `${describeStore(configured)}. vlog-dr can find the right store only while a node is running.`,
+  return listOf(
     `Set \`metaStore: {${keys.join(', ')}}\`.`,
     kind === 'etcd' && 'Use the addresses and the credentials with which this machine reaches that etcd.',
   ).join(' ');
-  return { subject: 'store', message };
 }
 
 /** Returns `undefined` unless a cache or a backup has the nodes configuration of the configured cluster. */

@@ -1,6 +1,7 @@
 import { attempt, isPortError } from '../../../core/errors.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
+import type { StoreInUse } from '../../../core/restate/nodes/storeInUse.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { BackedUpRestate, ExpectedOwner } from '../context.ts';
@@ -11,6 +12,7 @@ import { assertOwnStore, withoutForeignRegisters } from './otherOwner.ts';
 export interface ReadSet {
   readonly source: 'store' | 'caches';
   readonly set: RegisterSet;
+  readonly inUse: StoreInUse;
   /** The reason why the registers were not read from the store. */
   readonly because?: string;
 }
@@ -24,15 +26,15 @@ export interface ReadSet {
  * read that cluster's registers into them.
  */
 export async function readRegisters(cluster: RestateCluster, expected: ExpectedOwner): Promise<ReadSet> {
-  const [observed] = await Promise.all([cluster.observe(), cluster.locateStore()]);
+  const [observed, inUse] = await Promise.all([cluster.observe(), cluster.locateStore()]);
   const set = await attempt(() => cluster.registers.readAll());
   if (!isPortError(set)) assertOwnStore(set.get(NODES), observed, expected);
   const problem = isPortError(set)
     ? set.message
     : outdatedStore(new Map(Object.entries(listVersions(set))), observed);
-  if (!isPortError(set) && set.has(NODES) && problem === undefined) return { set, source: 'store' };
+  if (!isPortError(set) && set.has(NODES) && problem === undefined) return { set, inUse, source: 'store' };
   const caches = listAnswered(observed).map((node) => node.caches);
-  return { set: mergeNewest(caches), source: 'caches', because: problem ?? 'it is empty' };
+  return { set: mergeNewest(caches), inUse, source: 'caches', because: problem ?? 'it is empty' };
 }
 
 /** Throws if the nodes may be using the chains of another cluster. */

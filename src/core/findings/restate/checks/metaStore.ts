@@ -217,6 +217,9 @@ const metaStoreTooSmall: Check<RestateState> = ({ metaStore, rebuilt, chains, lo
 
 const serverWaiting: Check<RestateState> = ({ logServers, metaStore }) => {
   const serving = metaStore.members.filter(serves);
+  // A node that has joined would show that the configured etcd is the right one.
+  const mayBeWrongStore =
+    metaStore.kind === 'etcd' && logServers.every((one) => one.state === 'waiting' || isDown(one));
   return logServers
     .filter(({ state }) => state === 'waiting' && metaStore.health !== 'lost')
     .map(({ id }) => ({
@@ -225,7 +228,10 @@ const serverWaiting: Check<RestateState> = ({ logServers, metaStore }) => {
       message:
         `${id} has not joined the cluster, but its log-store answers. ` +
         'If this persists, `metadata-client.addresses` in its configuration lists no working member. ' +
-        `Add ${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
+        (mayBeWrongStore
+          ? 'If it lists the right etcd, name that etcd in `metaStore`. Otherwise add '
+          : 'Add ') +
+        `${listed(serving.map(({ endpoint }) => endpoint))} there, and restart it.`,
     }));
 };
 

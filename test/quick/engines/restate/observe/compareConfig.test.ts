@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { nextAfterAssess } from '../../../../../src/commands/assess/text.ts';
+import { rebuildRegisters } from '../../../../../src/commands/rebuild-metastore/restate/command.ts';
 import { observeForRebuild } from '../../../../../src/commands/rebuild-metastore/restate/observe.ts';
 import { PortError } from '../../../../../src/core/errors.ts';
 import type { RegisterSet } from '../../../../../src/core/registerSet.ts';
@@ -7,15 +8,17 @@ import type { NodeEvidence, NodeSettings } from '../../../../../src/core/restate
 import { CHAINS, NODES, type NodesConfiguration, SCHEMA } from '../../../../../src/core/restate/values.ts';
 import { assessRestate } from '../../../../../src/engines/assess/restate/assess.ts';
 import { examineRestate } from '../../../../../src/engines/doctor/restate.ts';
-import { takeSet } from '../../../../../src/engines/restate/backup/registerSets.ts';
+import { saveSet, takeSet } from '../../../../../src/engines/restate/backup/registerSets.ts';
 import type { RestateCluster } from '../../../../../src/engines/restate/cluster.ts';
 import { SetFollower } from '../../../../../src/engines/restate/follow/setFollower.ts';
 import { encodeNodes } from '../../../../../src/engines/restate/format/encode.ts';
+import { awaitNodesJoined } from '../../../../../src/engines/restate/nodes/nodeControl.ts';
 import { compareRestate } from '../../../../../src/engines/restate/observe/compareConfig.ts';
 import { findStoreInUse } from '../../../../../src/engines/restate/observe/locateStore.ts';
 import { observeEnd } from '../../../../../src/engines/restate/observe/logEnd.ts';
 import { observeRestate } from '../../../../../src/engines/restate/observe/observe.ts';
 import { SetBackups } from '../../../../../src/repository/restate/registerSets.ts';
+import { silentReporter } from '../../../../../src/system/ports.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
 import { realClock } from '../../../../support/realClock.ts';
 import { FINGERPRINT, node } from '../../../../support/restate/evidence.ts';
@@ -129,7 +132,7 @@ describe('the store that the nodes use', () => {
   test('does not delay a plan beyond its patience', async () => {
     const cluster = { ...standingCluster(STANDING), locateStore: () => new Promise(() => {}) };
     const comparison = await compareRestate({ ...contextOf(cluster), clock: realClock }, 1);
-    expect(comparison).toEqual({ differences: [], isComplete: false });
+    expect(comparison).toEqual({ differences: [], isComplete: false, inUse: { is: 'unknown' } });
   });
 
   test.each([
@@ -172,6 +175,91 @@ describe('the store that the nodes use', () => {
       if (isBackedUp.push(follower.status().isBackedUp) === 2) stop.abort();
     });
     expect(isBackedUp).toEqual([true, false]);
+  });
+});
+
+describe('nodes that have moved to another etcd, and restarted without it', () => {
+  const MOVED = { kind: 'etcd', endpoints: ['http://e2:2379'] };
+  const LINE = '`metaStore: {kind: etcd, endpoints: ["http://e2:2379"]}`';
+  const SEEN_MOVED = { is: 'other', store: MOVED, configured: ETCD };
+
+  /** Takes a backup for each thing that the running nodes have said of their store. */
+  async function afterBackups(seen, { metaStore = ETCD, stored = new Map() } = {}) {
+    const backups = await withBackup(registersOfThree());
+    for (const inUse of seen) {
+      const running = { ...standingCluster(STANDING), locateStore: async () => inUse };
+      await saveSet({ ...contextOf(running), backups }, await takeSet(running, EXPECTED));
+    }
+    const cluster = {
+      ...onEtcd(stored),
+      observe: () => observeWaiting(['log-server', 'worker']),
+      locateStore: async () => ({ is: 'unknown' }),
+    };
+    return { ...contextOf(cluster, { metaStore }), backups };
+  }
+
+  test.each([
+    ['is empty', new Map()],
+    ['has registers', registersOfThree()],
+  ])('get the correction of the file as the first finding if the configured etcd %s', async (_, stored) => {
+    const context = await afterBackups([SEEN_MOVED, { is: 'unknown' }], { stored });
+    const differences = compareRestate(context, Infinity).then((found) => found.differences);
+    const assessment = await assessRestate({ ...context, differences });
+    expect(assessment.findings[0]).toMatchObject({
+      code: 'CONFIG_OUTDATED',
+      message: expect.stringContaining(LINE),
+    });
+    expect(assessment.findings.map(({ code }) => code)).not.toContain('SERVER_WAITING');
+    expect(nextAfterAssess(assessment)).toContain('resolve CONFIG_OUTDATED');
+  });
+
+  test('get no rebuild, unless the operator states that they use the configured etcd', async () => {
+    const context = await afterBackups([SEEN_MOVED]);
+    const observing = new Error('the rebuild has begun to query the nodes');
+    const stage = () => {
+      throw observing;
+    };
+    const rebuild = (...accepted: string[]) => {
+      const none = () => undefined;
+      const list = (name: string) => (name === 'acceptUnproven' ? accepted : []);
+      const options = { refuse: none, parsed: none, count: none, text: none, texts: () => [], list };
+      const app = { absolute: String, clock: context.clock, reporter: { stage } };
+      const flag = (name: string) => name === 'backup';
+      return rebuildRegisters(app, context, { ...options, flag }, { command: 'rebuild-metastore' });
+    };
+    const refused = { code: 'E_CONFIG', message: expect.stringContaining(LINE) };
+    await expect(rebuild()).rejects.toMatchObject(refused);
+    await expect(rebuild('all', 'cluster')).rejects.toMatchObject(refused);
+    await expect(rebuild('metastore')).rejects.toBe(observing);
+  });
+
+  test.each([
+    ['was corrected', [SEEN_MOVED], MOVED],
+    ['names both', [SEEN_MOVED], { kind: 'etcd', endpoints: [...ETCD.endpoints, ...MOVED.endpoints] }],
+    ['names a third etcd', [SEEN_MOVED], { kind: 'etcd', endpoints: ['http://e3:2379'] }],
+    ['was right again at a later backup', [SEEN_MOVED, { is: 'configured' }], ETCD],
+  ])('cause no finding if the file %s', async (_, seen, metaStore) => {
+    expect((await compareRestate(await afterBackups(seen, { metaStore }), Infinity)).differences).toEqual([]);
+  });
+
+  test.each([
+    ['early and once if they do not join', () => observeWaiting(['log-server']), 1],
+    ['not if they have joined, and only lag', () => standingCluster(STANDING).observe(), 0],
+  ])('are named with the setting to check, %s', async (_, observe, count) => {
+    let now = 0;
+    const sleep = async () => {
+      now += 1_000;
+    };
+    const clock = { now: () => now, sleep };
+    const warnings: [number, string][] = [];
+    const reporter = { ...silentReporter, warn: (text: string) => warnings.push([now, text]) };
+    const context = { ...contextOf({ ...onEtcd(new Map()), observe }), clock, reporter };
+    expect(await awaitNodesJoined(context, LOCATIONS, () => false)).toEqual(['n1', 'n2', 'n3']);
+    const warning = [
+      20_000,
+      expect.stringMatching(/another metadata store than the etcd at .*`metadata-client`/),
+    ];
+    expect(warnings).toEqual(Array(count).fill(warning));
   });
 });
 
