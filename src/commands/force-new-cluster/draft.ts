@@ -62,7 +62,10 @@ export function draftForceNewCluster(
   const { engine, chosen, serving } = remains;
   const start = chooseStart(remains);
   const rebuild = chooseRebuild(input, start, planRebuild);
-  const placement = placeMembers({ ...input, ...remains }, start);
+  const placed = placeMembers({ ...input, ...remains }, start);
+  const { unread: _, ...unchanged } = placed;
+  // A plan that changes nothing gives up no data.
+  const placement = isIdle(rebuild) && !changesMembers(placed) ? unchanged : placed;
   const quorumMembers = listQuorumMembers(remains, placement);
   const members = remains.members.map((member) => describeMember(member, serving));
   const consents = collectConsents(input, { start, members, rebuild }, placement);
@@ -139,7 +142,7 @@ function collectConsents(
   placement: Placement,
 ): Consents {
   const forLogs = rebuild.logs.flatMap((log) => log.needs);
-  const mayOldStoreServe = mayServeElsewhere({ members, start }).length > 0;
+  const mayOldStoreServe = mayServeElsewhere({ ...placement, members, start }).length > 0;
   const forOldStore = mayOldStoreServe ? [encodeConsent({ kind: 'old-metastore-destroyed' })] : [];
   const forHosts = planConsents(listHostRisks(placement), ({ subject }) => setAside.includes(subject));
   return {

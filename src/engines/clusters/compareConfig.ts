@@ -90,7 +90,7 @@ async function compareStore(
     former && running.length > 0 ? describeStillRunning({ ...former, addresses: running }) : undefined;
   const isSameStore = record?.addresses.some((address) => configured.addresses.includes(address));
   const members = list
-    ? compareMembers(metaStore, list)
+    ? compareMembers(metaStore, list, record)
     : describeRecordedMembers(
         metaStore.kind,
         isSameStore ? listUnknownVoters(connection.config, record) : [],

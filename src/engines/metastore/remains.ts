@@ -15,11 +15,18 @@ import { hasLostOnlyRegisters } from './deletedRegisters.ts';
 import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
 import { digestData } from './hosts/digests.ts';
+import type { Voter } from './memberList/memberList.ts';
 import { findDefect, isReplica, listClusters, type ServingCluster } from './newCluster/clusters.ts';
 import type { MemberData } from './newCluster/hostStates.ts';
 import { assertNotStillRunning } from './stillRunning.ts';
 import { type FoundSurvivor, isOwnedBy, readSurvivor } from './survivors.ts';
-import { type KnownMembers, listUnlistedVoters } from './unlistedMembers.ts';
+import {
+  hasShrunk,
+  type KnownMembers,
+  listDroppedVoters,
+  listOtherVoters,
+  listUnlistedVoters,
+} from './unlistedMembers.ts';
 
 /** Everything that survives of a MetaStore. */
 export interface MetaStoreRemains<Contents> {
@@ -32,8 +39,12 @@ export interface MetaStoreRemains<Contents> {
   readonly chosen: FoundSurvivor<Contents> | undefined;
   /** Sentences about the state that a new cluster would lose or change, apart from the registers. */
   readonly caveats?: readonly string[];
-  /** The data that a new cluster would go without, although it may be the newest. No member holds it. */
+  /** The data that the recovery would go without, although it may be the newest. No member holds it. */
   readonly unread?: readonly UnreadData[];
+  /** The voters of the lost cluster that any evidence names, and that the configuration lacks. */
+  readonly otherVoters?: readonly Voter[];
+  /** Whether the serving cluster has one member, but had several at the last backup. */
+  readonly hasShrunk?: boolean;
   /** The clusters that serve registers, although they cannot be kept and no other can. */
   readonly unkept?: readonly ServingCluster[];
   /** By the name of the member. */
@@ -134,10 +145,9 @@ export async function inspectRemains<Registers extends Closable, Contents extend
             context,
             clusters.filter((one) => !eligible.includes(one) && !one[0]?.lacksLogin),
           ),
-    unread:
-      serving.length > 0 || admin.kind === 'file'
-        ? []
-        : await listUnread(context, { survivors, chosen, hosts }),
+    ...(serving.length > 0 || admin.kind === 'file'
+      ? { unread: listDroppedVoters(context.known, serving), hasShrunk: hasShrunk(context.known, serving) }
+      : await listUnread(context, { survivors, chosen, hosts })),
     data,
     digests: await inventory.digest((one) => (one.contents === undefined ? hasData : !isUnique(one))),
   };
@@ -147,7 +157,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
 async function listUnread<Registers, Contents extends SurvivorCopy>(
   { admin, rules, given, members, known }: Context<Registers, Contents>,
   { survivors, chosen, hosts }: Pick<MetaStoreRemains<Contents>, 'survivors' | 'chosen' | 'hosts'>,
-): Promise<UnreadData[]> {
+): Promise<Pick<MetaStoreRemains<Contents>, 'unread' | 'otherVoters'>> {
   const copies = survivors
     .filter(({ name, contents }) => contents === undefined && given.some((one) => one.name === name))
     .map(({ name }) => ({
@@ -170,7 +180,11 @@ async function listUnread<Registers, Contents extends SurvivorCopy>(
   );
   // ZooKeeper saves its member list only with a snapshot, so the settings may be newer.
   const inSettings = hosts.map(({ voters = [] }) => voters);
-  return [...copies, ...unconfigured, ...(known ? listUnlistedVoters(known, [...lists, ...inSettings]) : [])];
+  const all = [...lists, ...inSettings];
+  return {
+    unread: [...copies, ...unconfigured, ...(known ? listUnlistedVoters(known, all) : [])],
+    otherVoters: known ? listOtherVoters(known, all) : [],
+  };
 }
 
 async function findFilled<Registers extends Closable, Contents>(

@@ -4,6 +4,7 @@ import type { StoreRecord } from '../../repository/checks/storeRecord.ts';
 import type { UnreadData } from './admin.ts';
 import { listUnconfigured } from './memberList/configured.ts';
 import { describeVoter, formatYaml, type Voter } from './memberList/memberList.ts';
+import { listMembership, type ServingCluster } from './newCluster/clusters.ts';
 
 /** The voters of a lost MetaStore that the configuration lacks. Any of them may have survived with the latest data. */
 
@@ -14,21 +15,46 @@ export interface KnownMembers {
   readonly record: StoreRecord | undefined;
 }
 
-/**
- * `lists` are the member lists in the surviving data. A voter that the configuration has listed before is left out,
- * because the operator has removed it knowingly, as when its replacement has another address.
- */
-export function listUnlistedVoters(
-  { metaStore, record }: KnownMembers,
-  lists: readonly (readonly Voter[])[],
-): UnreadData[] {
+type Lists = readonly (readonly Voter[])[];
+
+/** `lists` are the member lists in the surviving data. */
+export function listOtherVoters({ metaStore, record }: KnownMembers, lists: Lists): Voter[] {
   const recorded = record?.kind === metaStore.kind ? record.voters : [];
-  const isKnown = ({ name, address }: Voter): boolean =>
-    recorded.some((one) => one.wasConfigured && one.name === name && one.address === address);
   // The only voter of a surviving list is the survivor itself.
-  const unlisted = [...lists.filter(({ length }) => length > 1), recorded]
-    .flatMap((voters) => listUnconfigured<Voter>(metaStore, voters, { isRecorded: recorded.length > 0 }))
-    .filter((voter) => !isKnown(voter));
+  const voters = [...lists.filter(({ length }) => length > 1), recorded].flatMap((list) =>
+    listUnconfigured<Voter>(metaStore, list, { isRecorded: recorded.length > 0 }),
+  );
+  return [...new Map(voters.map((one) => [`${one.name} ${one.address}`, one])).values()];
+}
+
+/** The recorded voters that a serving etcd no longer lists. `etcd --force-new-cluster` drops them without their latest data. */
+export function listDroppedVoters(known: KnownMembers | undefined, serving: ServingCluster): UnreadData[] {
+  if (known?.record?.kind !== 'etcd') return [];
+  const listings = listMembership(serving);
+  const { record } = known;
+  const isListed = ({ address }: Voter) => listings.some(({ peerUrls }) => peerUrls.includes(address));
+  // The comparison with the configuration reports a store that has moved to other hosts.
+  if (!record.voters.some(isListed)) return [];
+  const voters = record.voters.filter((one) => !isListed(one) && listings.every(({ id }) => id !== one.id));
+  return listUnlistedVoters({ ...known, record: { ...record, voters } }, []);
+}
+
+/** `etcd --force-new-cluster` keeps the cluster id, whereas a recovery by vlog-dr changes it. */
+export function hasShrunk(known: KnownMembers | undefined, serving: ServingCluster): boolean {
+  const record = known?.record;
+  if (record === undefined || record.identity !== serving[0]?.clusterId) return false;
+  return record.voters.length > 1 && listMembership(serving).length === 1;
+}
+
+/**
+ * A voter that the configuration has listed before needs no consent, because the operator has removed it knowingly, as
+ * when its replacement has another address.
+ */
+export function listUnlistedVoters(known: KnownMembers, lists: Lists): UnreadData[] {
+  const { metaStore, record } = known;
+  const isKnown = ({ name, address }: Voter): boolean =>
+    record?.voters.some((one) => one.wasConfigured && one.name === name && one.address === address) === true;
+  const unlisted = listOtherVoters(known, lists).filter((voter) => !isKnown(voter));
   const configured = metaStore.kind === 'etcd' ? (metaStore.members ?? []) : [];
   const unread = unlisted.map((voter): UnreadData => {
     const hasMoved = configured.some(({ name }) => `member.${name}` === voter.name);

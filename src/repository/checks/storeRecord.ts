@@ -22,8 +22,14 @@ const recordSchema = storeSchema.extend({
       clientUrl: z.string().exactOptional(),
       /** The configuration has listed it at some time, so the operator knows of it. */
       wasConfigured: z.boolean(),
+      /** etcd only: its member id. */
+      id: z.string().exactOptional(),
+      /** etcd no longer lists it, but `etcd --force-new-cluster` may have dropped it with the latest data. */
+      isDropped: z.literal(true).exactOptional(),
     }),
   ),
+  /** etcd only: the leader and its Raft term. */
+  term: z.string().exactOptional(),
   /** When a backup first saw this identity. */
   identifiedAt: z.number().exactOptional(),
   /** etcd only: the identities in earlier records. */

@@ -106,6 +106,19 @@ describe('the members of ZooKeeper', () => {
     });
   });
 
+  test('include the voters that only some servers list, as during a rolling restart', async () => {
+    const sizes = { h1: 3, h2: 4, h3: 3, h4: 5, h5: 5 };
+    const { unconfigured, voters } = await locateMembers('zk://h1,h2,h3/p', async ({ host }) => ({
+      myid: Number(host[1]),
+      config: Array.from(
+        { length: sizes[host] },
+        (_, at) => `server.${at + 1}=h${at + 1}:2888:3888:participant`,
+      ).join('\n'),
+    }));
+    expect(unconfigured).toEqual(['server.4 (h4)', 'server.5 (h5)']);
+    expect(voters.map(({ isConfigured }) => isConfigured)).toEqual([true, true, true, false, false]);
+  });
+
   test('need no settings for a standalone server', async () => {
     expect((await locate('zk://a.test', { 'a.test:2181': 1 }, '')).settings).toEqual({ members: [] });
   });

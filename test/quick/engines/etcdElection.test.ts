@@ -80,6 +80,28 @@ describe("a majority is counted from etcd's own member list", () => {
     expect(mayServe(5, 3, [4, 5])).toEqual(['m2', 'm3']);
   });
 
+  test.each([
+    [
+      ['alone', 'silent', 'silent', 'alone'],
+      ['m2', 'm3', 'm5'],
+    ],
+    [
+      ['alone', 'alone', 'silent'],
+      ['m1', 'm2'],
+    ],
+  ] as const)('and from the voters that other evidence names: %j', (states, expected) => {
+    const peers = states.map((_, index) => peerUrl(index + 1));
+    const members = states.map((state, index) => ({
+      name: `m${index + 1}`,
+      peerUrl: peers[index],
+      state,
+      peers,
+    }));
+    const otherVoters = [{ name: 'member.m5', address: peerUrl(5) }];
+    const living = mayServeElsewhere({ members, otherVoters, start: 'survivor' } as never);
+    expect(living.map(({ name }) => name)).toEqual(expected);
+  });
+
   test('when etcd has members that the configuration lacks', () => {
     expect(mayServe(3, 5, [2])).toEqual(['m3', peerUrl(4), peerUrl(5)]);
   });

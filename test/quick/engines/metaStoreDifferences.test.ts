@@ -7,6 +7,7 @@ import {
   toStoreRecord,
 } from '../../../src/engines/metastore/memberList/compare.ts';
 import { listUnlistedVoters } from '../../../src/engines/metastore/unlistedMembers.ts';
+import type { StoreRecord } from '../../../src/repository/checks/storeRecord.ts';
 
 const voter = (n: number) => ({
   name: `member.m${n}`,
@@ -72,6 +73,56 @@ describe('a voter needs a consent before a recovery goes without it', () => {
       listUnlistedVoters({ metaStore, record: undefined }, [known]).map(({ name }) => name);
     expect(list(voters)).toEqual(expected);
     expect(list(voters.slice(0, 2))).toEqual([]);
+  });
+});
+
+describe('a voter that etcd no longer lists', () => {
+  const metaStore = { kind: 'etcd', members: [1, 2, 3].map(member) };
+  /** Each round lists the member ids. The last digit of an id is the host. */
+  function listAfter(rounds: number[][], terms = rounds.map((_, at) => at)): string[] {
+    let record: StoreRecord | undefined;
+    for (const [at, ids] of rounds.entries()) {
+      const voters = ids.map((id) => ({ ...voter(id % 10), id: String(id), isConfigured: id % 10 <= 3 }));
+      const lacksMembers = voters.filter(({ isConfigured }) => isConfigured).length < 3;
+      const list = { identity: 'old', term: String(terms[at]), voters, lacksMembers };
+      record = toStoreRecord(store(1, 2, 3), list, { previous: record, former: undefined, now: 0 });
+    }
+    return listUnlistedVoters({ metaStore, record }, []).map(({ name }) => name);
+  }
+
+  test.each([
+    ['one member is left', [[1, 2, 4], [1], [1]]],
+    ['the operator has begun to add members', [[1, 2, 4], [1], [1, 12]]],
+    [
+      'no backup has seen the single member',
+      [
+        [1, 2, 4],
+        [1, 12],
+      ],
+    ],
+  ])('stays in the record after a forced restart: %s', (_, rounds) => {
+    expect(listAfter(rounds)).toEqual(['member.m4']);
+  });
+
+  test('is named in the comparison while etcd lacks a configured member', () => {
+    const voters = [{ ...voter(1), isConfigured: true }];
+    const list = { identity: 'old', voters, unconfigured: [], unlocated: [], lacksMembers: true };
+    const record = recordOf([1, 2, 4], [1, 2]);
+    expect(compareMembers(metaStore, list, record)).toEqual([
+      { subject: 'members', message: expect.stringMatching(/^etcd also had m4 \(http:..h4:2380\), which/) },
+    ]);
+    expect(compareMembers(metaStore, { ...list, lacksMembers: false }, record)).toEqual([]);
+  });
+
+  test('leaves the record after an ordinary removal, or once the cluster is complete again', () => {
+    expect(
+      listAfter([
+        [1, 2, 4],
+        [1, 2],
+      ]),
+    ).toEqual([]);
+    expect(listAfter([[1, 4], [1]], [2, 2])).toEqual([]);
+    expect(listAfter([[1, 2, 4], [1], [1, 12, 13]])).toEqual([]);
   });
 });
 

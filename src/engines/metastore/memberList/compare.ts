@@ -5,6 +5,7 @@ import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import { DAY_MS } from '../../../core/quantities.ts';
 import { inflect, listed, listOf } from '../../../core/text.ts';
 import type { RecordedStore, StoreRecord } from '../../../repository/checks/storeRecord.ts';
+import { listUnconfigured } from './configured.ts';
 import { adviseNewPeerUrl, describeVoter, type MemberList, type Voter } from './memberList.ts';
 import { proposeSettings } from './proposal.ts';
 
@@ -14,7 +15,17 @@ import { proposeSettings } from './proposal.ts';
 const WATCH_FORMER_MS = 7 * DAY_MS;
 const KEPT_IDENTITIES = 20;
 
-export function compareMembers(metaStore: AnyConfig['metaStore'], list: MemberList): Difference[] {
+export function compareMembers(
+  metaStore: AnyConfig['metaStore'],
+  list: MemberList,
+  record?: StoreRecord,
+): Difference[] {
+  // The warning ends with the recovery that adds the missing members, which asks for a consent.
+  const dropped = list.lacksMembers
+    ? listUnconfigured(metaStore, listDropped(record, list), { isRecorded: true }).filter(
+        ({ wasConfigured }) => !wasConfigured,
+      )
+    : [];
   const { unconfigured, unlocated, misdirected = [], readdressed = [] } = list;
   const messages = listOf(
     unconfigured.length > 0 &&
@@ -23,6 +34,10 @@ export function compareMembers(metaStore: AnyConfig['metaStore'], list: MemberLi
         (unlocated.length > 0
           ? 'Add every member to `metaStore`.'
           : `Unless you are moving a member, make \`metaStore\` agree with ${proposeSettings(metaStore, list)}`),
+    dropped.length > 0 &&
+      `etcd also had ${listed(dropped.map(describeVoter))}, which the configuration lacks, and which ` +
+        '`etcd --force-new-cluster` may have dropped. Such a member may have the latest data, so add it to ' +
+        '`metaStore.members` if its host still exists.',
     ...readdressed.map(
       (member) =>
         `etcd has the peer URL ${member.listedUrl} for ${member.name}, but the configuration has ${member.peerUrl}. ` +
@@ -33,6 +48,23 @@ export function compareMembers(metaStore: AnyConfig['metaStore'], list: MemberLi
     ),
   );
   return messages.map((message) => ({ subject: 'members', message }));
+}
+
+/**
+ * Lists the recorded voters that etcd may have dropped in a forced restart, until it has its members again. Such a
+ * restart keeps the cluster id and a single member id, and begins a new term. Any other removal needed a majority.
+ */
+function listDropped(record: StoreRecord | undefined, list: MemberList): StoreRecord['voters'] {
+  if (record?.kind !== 'etcd' || record.identity !== list.identity) return [];
+  if (list.voters.length > 1 && !list.lacksMembers) return [];
+  const kept = record.voters.filter(({ id, address }) =>
+    list.voters.some((one) => (id === undefined ? one.address === address : one.id === id)),
+  );
+  const mayBeForced = kept.length <= 1 && (list.term === undefined || list.term !== record.term);
+  return record.voters
+    .filter((voter) => !kept.includes(voter) && list.voters.every(({ address }) => address !== voter.address))
+    .filter(({ isDropped }) => isDropped || mayBeForced)
+    .map((voter) => ({ ...voter, isDropped: true }));
 }
 
 /** For a store that cannot list its members now. */
@@ -84,7 +116,7 @@ export function describeStillRunning({ kind, addresses }: RecordedStore): Differ
 /** A voter that the configuration has ever listed stays known, because the operator may have removed it after its loss. */
 export function toStoreRecord(
   store: RecordedStore,
-  { identity, voters, revisions }: MemberList,
+  list: MemberList,
   {
     previous,
     former,
@@ -95,6 +127,7 @@ export function toStoreRecord(
     readonly now: number;
   },
 ): StoreRecord {
+  const { identity, voters, revisions, term } = list;
   const known = previous?.voters.filter(({ wasConfigured }) => wasConfigured) ?? [];
   const earlier = listOf(
     ...(previous?.earlierIdentities ?? []),
@@ -110,10 +143,14 @@ export function toStoreRecord(
     ...(earlier.length > 0 && { earlierIdentities: earlier }),
     // A member that is down still has the data that it last reported.
     revisions: { ...same?.revisions, ...revisions },
-    voters: voters.map(({ isConfigured, ...voter }) => ({
-      ...voter,
-      wasConfigured: isConfigured || known.some(({ address }) => address === voter.address),
-    })),
+    ...omitUndefined({ term }),
+    voters: [
+      ...voters.map(({ isConfigured, ...voter }) => ({
+        ...voter,
+        wasConfigured: isConfigured || known.some(({ address }) => address === voter.address),
+      })),
+      ...listDropped(previous, list),
+    ],
     ...(former && { former }),
   };
 }

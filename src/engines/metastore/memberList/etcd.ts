@@ -18,6 +18,7 @@ export interface EndpointReply {
   readonly clusterId: string;
   readonly memberId: string;
   readonly members: readonly ListedMember[];
+  readonly term?: string;
 }
 
 export async function readEtcdMembers(
@@ -26,7 +27,8 @@ export async function readEtcdMembers(
 ): Promise<MemberList<MemberConfig>> {
   const gateway = new EtcdGateway(etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs }));
   const ask = async (endpoint: string): Promise<EndpointReply & { readonly revision: string }> => {
-    const { header } = await gateway.status(endpoint);
+    const status = await gateway.status(endpoint);
+    const { header } = status;
     const { members } = await gateway.ask(endpoint, MEMBERS, {});
     return {
       endpoint,
@@ -34,6 +36,9 @@ export async function readEtcdMembers(
       memberId: header.member_id,
       members,
       revision: String(header.revision),
+      ...('leader' in status &&
+        status.leader !== '0' &&
+        status.raftTerm && { term: `${status.leader}/${status.raftTerm}` }),
     };
   };
   const addresses = new Set([...etcd.endpoints, ...(etcd.members ?? []).map(({ clientUrl }) => clientUrl)]);
@@ -106,10 +111,22 @@ export function toMemberList(etcd: Etcd, replies: readonly EndpointReply[]): Mem
         address: peerUrl ?? '',
         ...omitUndefined({ clientUrl }),
         isConfigured,
+        id: member.ID,
       });
   }
   const [identity, addresses] = [replies[0]?.clusterId ?? '', members.map(({ clientUrl }) => clientUrl)];
-  return { settings: { members }, unlocated, unconfigured, readdressed, identity, addresses, voters };
+  const lacksMembers = voters.filter(({ isConfigured }) => isConfigured).length < (etcd.members?.length ?? 0);
+  return {
+    settings: { members },
+    unlocated,
+    unconfigured,
+    readdressed,
+    identity,
+    addresses,
+    voters,
+    lacksMembers,
+    ...omitUndefined({ term: replies[0]?.term }),
+  };
 }
 
 const COUNT_LOCALLY = {

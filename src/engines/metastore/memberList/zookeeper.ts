@@ -68,7 +68,16 @@ export async function locateMembers(
   const replies = results.map((result) => (isPortError(result) ? undefined : result));
   if (replies.every((reply) => reply === undefined)) throw results[0];
   const config = replies.find((reply) => reply?.config)?.config ?? '';
-  const participants = parseParticipants(config);
+  // During a rolling restart, only some servers list the new voters.
+  const participants: Participant[] = [];
+  const addNew = (lines = ''): Participant[] => {
+    const added = parseParticipants(lines).filter(({ myid }) =>
+      participants.every((one) => one.myid !== myid),
+    );
+    participants.push(...added);
+    return added;
+  };
+  for (const reply of replies) addNew(reply?.config);
   const unanswered = participants.filter(
     ({ myid }) => !replies.some((one) => one?.config && one.myid === myid),
   );
@@ -87,8 +96,10 @@ export async function locateMembers(
     const { myid, host, clientPort = address.servers[0]?.port ?? 0 } = participant;
     const server = { host, port: clientPort };
     const reply = await attempt(() => ask(server));
-    if (!isPortError(reply) && reply.config !== '' && reply.myid === myid) found.push({ server, myid });
-    else unlocated.push(participant);
+    if (!isPortError(reply) && reply.config !== '' && reply.myid === myid) {
+      found.push({ server, myid });
+      omitted.push(...addNew(reply.config).filter((added) => !found.some((one) => one.myid === added.myid)));
+    } else unlocated.push(participant);
   }
   const members = found
     .filter(({ myid }) => myid && found.filter((one) => one.myid === myid).length === 1)

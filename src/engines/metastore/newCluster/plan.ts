@@ -13,6 +13,7 @@ import { type Changes, converge, type Host } from './converge.ts';
 import { classifyHost, findRisk, type HostObservation } from './hostStates.ts';
 import { describeHostProblems, listRestartFaults } from './problems.ts';
 import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
+import { describeUnreadSettings } from './tasks.ts';
 
 /** What the operator has asked for. */
 export interface MembersRequest {
@@ -68,6 +69,8 @@ export function placeMembers(input: PlacementInput, start: NewMetaStore['start']
       ),
       postponed: unlessEmpty(changes.postponed),
       unread: unlessEmpty(input.unread ?? []),
+      otherVoters: unlessEmpty((input.otherVoters ?? []).map(({ name, address }) => ({ name, address }))),
+      hasShrunk: input.hasShrunk || undefined,
       replace: unlessEmpty(replace),
       setAside: unlessEmpty(setAside),
       caveats: unlessEmpty(input.caveats ?? []),
@@ -192,7 +195,7 @@ export function changesMembers({ first, additions, removals = [] }: Placement): 
 
 /**
  * Whether the plan leaves out a wanted member or data that the operator passed, or leaves a second cluster, or a
- * member that would not survive a restart.
+ * member that may not survive a restart.
  */
 export function leavesWork(made: NewMetaStore): boolean {
   const { postponed = [], hostStates = [], survivors, start } = made;
@@ -201,6 +204,7 @@ export function leavesWork(made: NewMetaStore): boolean {
   return (
     postponed.length > 0 ||
     listRestartFaults(made).length > 0 ||
+    (made.hasShrunk === true && describeUnreadSettings(made) !== undefined) ||
     survivors.some(isUnused) ||
     hostStates.some(({ state, oldData }) => state === 'own cluster' && oldData === undefined)
   );
@@ -270,12 +274,25 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
  * from this machine, or reachable without a leader and able to elect one. A reachable minority proves
  * nothing, because it may be the side that is cut off.
  */
-export function mayServeElsewhere({ members, start }: Pick<NewMetaStore, 'members' | 'start'>): Voter[] {
+export function mayServeElsewhere({
+  members,
+  start,
+  otherVoters = [],
+}: Pick<NewMetaStore, 'members' | 'start' | 'otherVoters'>): Voter[] {
   if (start === 'running') return [];
-  const voters = listVoters(members.filter(({ isVoter }) => isVoter !== false));
+  const configured = members.filter(({ isVoter }) => isVoter !== false);
+  const listed = listVoters(configured);
+  const others = otherVoters
+    .filter(({ address }) => listed.every(({ name }) => name !== address))
+    .map(({ name }): Voter => ({ name: name.replace(/^member\./, ''), state: 'silent' }));
+  // Any member list may be out of date, so a majority of all the voters that were ever named counts too.
+  return findMajority(listed) ?? findMajority([...new Set([...configured, ...listed, ...others])]) ?? [];
+}
+
+function findMajority(voters: readonly Voter[]): Voter[] | undefined {
   const silent = voters.filter(({ state, ended }) => state === 'silent' && ended !== true);
   const leaderless = voters.filter(({ state }) => state === 'alone');
-  return [silent, leaderless].find((some) => isMajority(some.length, voters.length)) ?? [];
+  return [silent, leaderless].find((some) => isMajority(some.length, voters.length));
 }
 
 type Voter = Pick<PlannedMember, 'name' | 'state' | 'ended'>;

@@ -107,6 +107,10 @@ export const placementShape = {
       z.strictObject({ name: z.string(), problem: z.string(), isVoter: z.literal(true).exactOptional() }),
     )
     .exactOptional(),
+  /** The voters of the lost cluster that any evidence names, and that the configuration lacks. */
+  otherVoters: z.array(z.strictObject({ name: z.string(), address: z.string() })).exactOptional(),
+  /** Set if the serving cluster has one member, but had several at the last backup. */
+  hasShrunk: z.literal(true).exactOptional(),
   /** The members and copies that `--replace` and `--set-aside` name. */
   replace: z.array(z.string()).exactOptional(),
   setAside: z.array(z.string()).exactOptional(),

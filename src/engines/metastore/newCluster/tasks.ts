@@ -15,7 +15,7 @@ export function listTasks(made: NewMetaStore): string[] {
 }
 
 /** etcd's own instructions shrink a cluster to one member with a setting that takes effect at every start. */
-function describeUnreadSettings(made: NewMetaStore): string | undefined {
+export function describeUnreadSettings(made: NewMetaStore): string | undefined {
   const [host] = listKeptHosts(made);
   const isAlone = made.members.some(({ name, peers }) => name === host?.name && peers?.length === 1);
   // An inspection reports the quota whenever it has found etcd's settings.

@@ -365,6 +365,7 @@ export const statusReply = z.object({
   header: z.object({ cluster_id: z.string(), member_id: z.string(), revision: number }),
   version: z.string(),
   leader: z.string().default('0'),
+  raftTerm: z.string().exactOptional(),
   isLearner: z.boolean().default(false),
   // The remaining fields only warn of a full database. A value that we cannot parse counts as unknown.
   /** Active alarms, such as `memberID:1 alarm:NOSPACE`. */

@@ -93,10 +93,12 @@ function adminOf(machines: Machine[], snapshot?: Data) {
 
 async function plan(
   machines: Machine[],
-  { snapshot, replace = [] }: { snapshot?: Data; replace?: string[] } = {},
+  { snapshot, replace = [], record }: { snapshot?: Data; replace?: string[]; record?: object } = {},
 ) {
   const given = snapshot ? [{ origin: 'snapshot', name: '/nightly.db' } as const] : [];
-  const remains = await observeEtcd(adminOf(machines, snapshot), { given, replace });
+  const members = ALL.map((name) => ({ name, clientUrl: name, peerUrl: peerUrl(name) }));
+  const known = { metaStore: { kind: 'etcd', members }, record } as never;
+  const remains = await observeEtcd(adminOf(machines, snapshot), { given, replace, known });
   const made = planNewEtcd(remains, { growTo: 3, token: 'new', replace });
   return (
     made && {
@@ -276,6 +278,46 @@ test('a plan is refused if a member that answers has no data in the directory th
   await expect(plan([survivor, {}, {}])).rejects.toMatchObject({
     code: 'E_NODE_CONTROL',
     message: expect.stringContaining('m1 keeps its data elsewhere'),
+  });
+});
+
+describe('the voters at the last backup', () => {
+  const recordOf = (names: string[], configured = ALL, identity = '1') => ({
+    kind: 'etcd',
+    identity,
+    voters: names.map((name) => ({
+      name: `member.${name}`,
+      address: peerUrl(name),
+      clientUrl: name,
+      wasConfigured: configured.includes(name),
+    })),
+  });
+  const forced = serves(['m1'], OLD, { memberId: 'm1' });
+
+  test('need a consent if neither the configuration nor the serving cluster lists them', async () => {
+    const record = recordOf(['m1', 'm2', 'm4']);
+    expect(await plan([forced, {}, {}], { record })).toMatchObject({
+      start: 'running',
+      consents: ['member.m4'],
+      tasks: [expect.stringContaining('Stop and disable m4')],
+    });
+    const withM4 = serves(['m1', 'm4'], OLD, { memberId: 'm1' });
+    expect(await plan([withM4, {}, {}], { record })).toMatchObject({ consents: [] });
+  });
+
+  test('count towards an old majority, even if the operator has removed them from the configuration', async () => {
+    const all = [...ALL, 'm4', 'm5'];
+    const ended: Machine = { data: OLD, status: { ended: true } };
+    expect((await plan([ended, ended, {}], { record: recordOf(all, all) })).text).toContain(
+      'm3, m4, m5 are unreachable from this machine, and form a majority',
+    );
+  });
+
+  test('show that a member with unread settings has left the others, so its next start may undo the recovery', async () => {
+    const machines = [{ ...forced, inspected: { quotaBytes: undefined } }, {}, {}];
+    expect(await plan(machines, { record: recordOf(ALL) })).toMatchObject({ leavesWork: true });
+    // A recovery with `--grow-to 1` has another cluster id.
+    expect(await plan(machines, { record: recordOf(ALL, ALL, '2') })).toMatchObject({ leavesWork: false });
   });
 });
 
