@@ -97,8 +97,15 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
         onDocument?.(document);
         // The pager shows long output a page at a time, so use the full text.
         const [all = ''] = [text()].flat();
-        const { runId } = document as { readonly runId?: unknown };
-        ran = { text: all.trimEnd(), ...(typeof runId === 'string' && { runId }) };
+        const { runId, restartFaults } = document as { readonly runId?: unknown } & Pick<
+          Outcome,
+          'restartFaults'
+        >;
+        ran = {
+          text: all.trimEnd(),
+          ...(typeof runId === 'string' && { runId }),
+          ...(restartFaults && { restartFaults }),
+        };
       },
     };
     const flags = { ...app.flags, json: false, yes: false };

@@ -70,6 +70,8 @@ export interface Outcome {
   readonly text: string;
   /** The run that applied the plan; absent if the command makes no plan, or if there was nothing to do. */
   readonly runId?: string;
+  /** As in `ApplyResult`. No assessment shows these faults. */
+  readonly restartFaults?: string[];
 }
 
 /** One command of a step, and the log or server that it is run for. */

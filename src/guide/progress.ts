@@ -48,6 +48,8 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
     exit: z.number(),
     /** The run that applied the command's plan. Absent if the command makes no plan. */
     runId: z.string().exactOptional(),
+    /** The tasks without which a restart of a member may undo the command's work. */
+    restartFaults: z.array(z.string()).exactOptional(),
     /** What the command printed, for the report. */
     text: z.string(),
   }),

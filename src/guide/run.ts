@@ -53,6 +53,10 @@ export async function run(context: Context, step: RunStep): Promise<StepEnd> {
  */
 async function findUnfinished(context: Context, step: RunStep): Promise<string | undefined> {
   const { runner, progress } = context;
+  const faults = stepEvents(progress.events, 'ran', step.id).flatMap(
+    ({ restartFaults = [] }) => restartFaults,
+  );
+  if (faults.length > 0) return faults.join(' ');
   if (step.verify !== undefined) {
     // The condition was awaited only for the logs that were not skipped.
     if (progress.skippedLogs.size === 0) return undefined;

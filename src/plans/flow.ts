@@ -57,6 +57,8 @@ export interface ApplyResult {
   readonly next?: Advice | undefined;
   /** The changes that the operator must still make, as full sentences. */
   readonly tasks?: readonly string[];
+  /** The tasks without which a restart of a member may undo the recovery. */
+  readonly restartFaults?: readonly string[];
   readonly exit: ExitCode;
 }
 
@@ -310,7 +312,16 @@ export async function runPlan<P extends Plan, Connection>(
   }
   const { runId } = run;
   const steps = run.journal.report();
-  const document = { ...saved.plan, targetMetaStore, applied: true, runId, steps, ...applied.results };
+  const { restartFaults = [] } = applied;
+  const document = {
+    ...saved.plan,
+    targetMetaStore,
+    applied: true,
+    runId,
+    steps,
+    ...applied.results,
+    ...(restartFaults.length > 0 && { restartFaults }),
+  };
   return { document, ...textAfter(applied, saved.evidence), tasks: applied.tasks ?? [], exit: applied.exit };
 }
 

@@ -59,6 +59,8 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
     refusal: plannedRefusalSchema.optional(),
     /** For a plan that was applied, what the operator must still change. Absent if there is nothing. */
     tasks: z.array(z.string()).optional(),
+    /** The tasks without which a restart of a member may undo the recovery. */
+    restartFaults: z.array(z.string()).optional(),
     applied: z.boolean(),
     runId: z.string().optional(),
     steps: z.array(stepReportSchema).optional(),

@@ -2,7 +2,7 @@ import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { listOf } from '../../core/text.ts';
 import { adviseKeepingData } from '../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../engines/metastore/newCluster/plan.ts';
-import { listTasks } from '../../engines/metastore/newCluster/tasks.ts';
+import { listTasks, listUrgentTasks } from '../../engines/metastore/newCluster/tasks.ts';
 import { type ApplyResult, nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import { recapRebuild } from '../../plans/recap.ts';
 import { planner, runProcedure } from '../../plans/steps.ts';
@@ -49,6 +49,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
       results: { results, health, moved, durationMs },
       text: listOf(forcedText(plan, forced), await admin.describeCopies()).join('\n'),
       tasks: listTasks(plan),
+      restartFaults: listUrgentTasks(plan),
       next: '`vlog-dr verify`, and `vlog-dr fence` when unreachable LogServers return.',
       exit: isWhole && !leavesWork(plan) ? EXIT.done : EXIT.attention,
     };

@@ -67,6 +67,17 @@ it('reports a step as incomplete when its plan did nothing and its finding remai
   });
 });
 
+it('reports a step as incomplete when a restart may undo its work, although the cluster looks healthy', async () => {
+  const cluster = new ScriptedHands(seen(['METASTORE_STALE']));
+  const apply = async () => {
+    cluster.sight = seen([]);
+    return { exit: 3, text: '', runId: 'run', restartFaults: ['Correct m1.'] };
+  };
+  const events: PlaybookEvent[] = [];
+  await walked({ playbook: lost, runner: { ...cluster.runner(), apply }, events });
+  expect(events).toContainEqual(expect.objectContaining({ outcome: 'incomplete', because: 'Correct m1.' }));
+});
+
 describe('the report of a run that reached its end', () => {
   /** Runs a playbook whose repair exits with `exit`, and leaves the findings in `left`. */
   async function report(exit: number, left: readonly string[], runId?: string): Promise<string> {

@@ -11,7 +11,7 @@ import { RESUME_FLAG } from '../../../core/restate/application/subscriptions.ts'
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
-import { listTasks } from '../../../engines/metastore/newCluster/tasks.ts';
+import { listTasks, listUrgentTasks } from '../../../engines/metastore/newCluster/tasks.ts';
 import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
 import { completePlan, runProcedure } from '../../../plans/steps.ts';
@@ -76,6 +76,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
       },
       text: listOf(writtenText(done, applied), await admin?.describeCopies()).join('\n'),
       tasks: done.newEtcd ? listTasks(done.newEtcd) : [],
+      restartFaults: done.newEtcd ? listUrgentTasks(done.newEtcd) : [],
       next: adviseAfterApply(done, applied),
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,
     };

@@ -40,6 +40,7 @@ export function classifyHost({ member, host, data }: HostObservation, serving: S
 export function findRisk(
   { member, host, data }: HostObservation,
   start: 'survivor' | 'empty' | 'running',
+  hasShrunk = false,
 ): 'unread' | 'unique keys' | 'in use' | undefined {
   switch (data.kind) {
     case 'unknown':
@@ -49,7 +50,8 @@ export function findRisk(
       // Only the host can tell whether one of the operator's copies is of its data.
       return host?.state === 'unchecked' && start !== 'empty' ? undefined : 'unread';
     case 'damaged':
-      return start === 'running' ? undefined : 'unread';
+      // A member that was forced to serve alone may have missed the last writes of the others.
+      return start === 'running' && !hasShrunk ? undefined : 'unread';
     case 'read':
       if (data.isUnique) return 'unique keys';
       return member.state === 'serves' && start !== 'running' ? 'in use' : undefined;

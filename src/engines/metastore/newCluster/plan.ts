@@ -11,9 +11,9 @@ import type { FoundSurvivor } from '../survivors.ts';
 import { findDefect, findListing, listMembership } from './clusters.ts';
 import { type Changes, converge, type Host } from './converge.ts';
 import { classifyHost, findRisk, type HostObservation } from './hostStates.ts';
-import { describeHostProblems, listRestartFaults } from './problems.ts';
+import { describeHostProblems } from './problems.ts';
 import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
-import { describeUnreadSettings } from './tasks.ts';
+import { listUrgentTasks } from './tasks.ts';
 
 /** What the operator has asked for. */
 export interface MembersRequest {
@@ -99,7 +99,7 @@ function observeHost({ hosts, data, serving }: PlacementInput, member: MemberSta
 
 function describeHost(
   host: Host & HostObservation,
-  { engine, members, replace = [], setAside = [] }: PlacementInput,
+  { engine, members, hasShrunk, replace = [], setAside = [] }: PlacementInput,
   { founders, additions, removals }: Changes,
   start: NewMetaStore['start'],
 ): PlannedHost {
@@ -116,7 +116,7 @@ function describeHost(
     ...(data.kind === 'read' && { otherKeys: data.otherKeys }),
     ...(isChanged && { oldData: isGivenUp ? 'expendable' : expectOldData(host) }),
     ...omitUndefined({
-      risk: losesData && !replace.includes(name) ? findRisk(host, start) : undefined,
+      risk: losesData && !replace.includes(name) ? findRisk(host, start, hasShrunk) : undefined,
       keyCount: state === 'own cluster' && data.kind === 'none' ? member.keyCount : undefined,
       defect: state === 'own cluster' ? findDefect([member], members.length) : undefined,
     }),
@@ -203,8 +203,7 @@ export function leavesWork(made: NewMetaStore): boolean {
     isNotRestored || (start !== 'survivor' && origin === 'snapshot' && engine === undefined);
   return (
     postponed.length > 0 ||
-    listRestartFaults(made).length > 0 ||
-    (made.hasShrunk === true && describeUnreadSettings(made) !== undefined) ||
+    listUrgentTasks(made).length > 0 ||
     survivors.some(isUnused) ||
     hostStates.some(({ state, oldData }) => state === 'own cluster' && oldData === undefined)
   );

@@ -14,8 +14,13 @@ export function listTasks(made: NewMetaStore): string[] {
   );
 }
 
+/** Lists the tasks that keep the recovery from being finished, because there is evidence that a restart would undo it. */
+export function listUrgentTasks(made: NewMetaStore): string[] {
+  return listOf(...listRestartFaults(made), made.hasShrunk && describeUnreadSettings(made));
+}
+
 /** etcd's own instructions shrink a cluster to one member with a setting that takes effect at every start. */
-export function describeUnreadSettings(made: NewMetaStore): string | undefined {
+function describeUnreadSettings(made: NewMetaStore): string | undefined {
   const [host] = listKeptHosts(made);
   const isAlone = made.members.some(({ name, peers }) => name === host?.name && peers?.length === 1);
   // An inspection reports the quota whenever it has found etcd's settings.

@@ -305,6 +305,14 @@ describe('the voters at the last backup', () => {
     expect(await plan([withM4, {}, {}], { record })).toMatchObject({ consents: [] });
   });
 
+  test('need a consent if a forced restart has dropped them, and their data cannot be opened', async () => {
+    const damaged = {
+      data: new RejectedCopy('unavailable', { subject: 'etcd', message: 'failed to start' }),
+    };
+    expect(await plan([forced, damaged, {}], { record: recordOf(ALL) })).toMatchObject({ consents: ['m2'] });
+    expect(await plan([forced, damaged, {}], { record: recordOf(['m1']) })).toMatchObject({ consents: [] });
+  });
+
   test('count towards an old majority, even if the operator has removed them from the configuration', async () => {
     const all = [...ALL, 'm4', 'm5'];
     const ended: Machine = { data: OLD, status: { ended: true } };
