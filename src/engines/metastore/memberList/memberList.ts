@@ -37,7 +37,7 @@ export interface MemberList<Member = object> {
   readonly voters: readonly (Voter & { readonly isConfigured: boolean; readonly id?: string })[];
   /** etcd: whether a configured member is not among the voters. */
   readonly lacksMembers?: boolean;
-  /** As in `StoreRecord`. It is absent if etcd has no leader, or does not tell this user. */
+  /** As in `StoreRecord`. It is absent if etcd has no leader, or does not report it to this user. */
   readonly term?: string;
   /** As in `StoreRecord`, for the members that have answered. */
   readonly revisions?: Readonly<Record<string, string>>;

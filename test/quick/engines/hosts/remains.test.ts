@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { planNewEtcd } from '../../../../src/commands/rebuild-metastore/restate/draft.ts';
+import { NextCommand } from '../../../../src/core/commandLine.ts';
 import { PortError } from '../../../../src/core/errors.ts';
 import type { MemberHost, MemberStatus } from '../../../../src/engines/metastore/admin.ts';
+import { adviseKeepingData } from '../../../../src/engines/metastore/newCluster/advice.ts';
 import { checkMembersStep } from '../../../../src/engines/metastore/newCluster/hosts.ts';
 import {
   leavesWork,
@@ -309,7 +311,11 @@ describe('the voters at the last backup', () => {
     const damaged = {
       data: new RejectedCopy('unavailable', { subject: 'etcd', message: 'failed to start' }),
     };
-    expect(await plan([forced, damaged, {}], { record: recordOf(ALL) })).toMatchObject({ consents: ['m2'] });
+    const made = await plan([forced, damaged, {}], { record: recordOf(ALL) });
+    expect(made.consents).toEqual(['m2']);
+    expect(adviseKeepingData(made, [], new NextCommand('force-new-cluster', []))).toContain(
+      'stop all members',
+    );
     expect(await plan([forced, damaged, {}], { record: recordOf(['m1']) })).toMatchObject({ consents: [] });
   });
 
