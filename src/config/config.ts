@@ -104,6 +104,8 @@ export type ZooKeeperMetaStoreConfig = Omit<ZooKeeperConfigInput, 'processContro
 export type RepositoryConfig = RepositoryConfigInput & {
   /** Whether a chain version must be in the repository before its loglet takes appends. */
   readonly mode: 'required' | 'best-effort' | 'off';
+  /** The address in the file, if a flag or a variable has replaced it with another. */
+  readonly urlInFile?: string;
 };
 
 export type KeysConfig = NonNullable<RepositoryConfig['keys']>;

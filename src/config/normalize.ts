@@ -247,7 +247,8 @@ function resolveRepository(
   if (url === undefined) return {};
   const keys = own?.keys && { ...own.keys, ...pathsIn(own.keys, ['file', 'identity'], resolveFromFile) };
   const paths = own && pathsIn(own, ['caFile'], resolveFromFile);
-  return { repository: { mode: 'best-effort', ...own, ...paths, ...(keys && { keys }), url } };
+  const replaced = own !== undefined && own.url !== url && { urlInFile: own.url };
+  return { repository: { mode: 'best-effort', ...own, ...paths, ...(keys && { keys }), url, ...replaced } };
 }
 
 function resolveDurability(

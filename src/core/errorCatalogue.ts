@@ -48,7 +48,7 @@ export const ERROR_CATALOGUE = {
     hint: '`vlog-dr restore-point list` lists the restore points.',
   },
   E_NOT_RESTORABLE: {
-    title: 'The restore point cannot be restored at present',
+    title: 'The restore is not possible at present',
     exit: EXIT.refused,
     hint: 'Remove the cause named above, and plan again.',
   },

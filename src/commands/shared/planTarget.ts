@@ -38,6 +38,8 @@ interface NativeRun {
   readonly extra: ExtraEvidence;
   readonly journal: Journal;
   readonly writeLines: Files['writeLines'];
+  /** The repository that clients read with the same configuration file, if this command uses another. */
+  readonly repositoryInFile?: string | undefined;
   /** Controls the processes of the MetaStore's members. It is opened on demand. */
   readonly metaStoreAdmin: () => Promise<MetaStoreAdmin>;
   /** Connects to the cluster as it will be configured once it has this id. Changes nothing. */
@@ -169,6 +171,7 @@ async function openRun(
       cluster: connection.cluster,
       journal,
       writeLines: drivers.writeLines,
+      repositoryInFile: connection.config.repository?.urlInFile,
       metaStoreAdmin: () => drivers.openMetaStoreAdmin(connection.config),
       connectAs: (clusterId) => connectAs(drivers, connection, clusterId),
       adoptClusterId: (clusterId) => adoptClusterId(connection, clusterId),

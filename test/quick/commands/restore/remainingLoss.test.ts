@@ -37,6 +37,15 @@ test('an intact log needs no restore', async () => {
   expect((await (await backedUp()).plan()).decision).toBe('nothing to do');
 });
 
+test('a restore from another repository than the clients read is not OK before the repair', async () => {
+  const { ops, middle, lose, plan } = await backedUp();
+  await lose(middle);
+  const run = { cluster: ops, journal: newJournal(ops).journal, repositoryInFile: 's3://own' };
+  const { exit, text, next } = await restoreKind.apply(await plan(), run);
+  expect([exit, String(next)]).toEqual([3, 'vlog-dr repair']);
+  expect(text).toContain('Clients that use s3://own');
+});
+
 test('a restore finds damage that no client has read yet', async () => {
   const { middle, rot, plan, apply, client } = await backedUp();
   rot(middle, 2n);

@@ -81,13 +81,13 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
       });
     refuseByDecision(plan, code, other && (() => `Run \`${other}\` first.`));
   },
-  apply: async (plan, { cluster, journal }) => {
+  apply: async (plan, { cluster, journal, repositoryInFile }) => {
     const done = await applyRestore({ cluster, archive: requireArchive(cluster), plan, journal });
     const restored = plan.segments.flatMap(({ held }) => held);
     const lost = plan.segments.flatMap(({ left }) => left);
     // The plan has trusted the servers' reports, and may be old.
     const remaining = plan.verdict === 'whole' ? await findRemainingLoss(cluster, plan.logId) : undefined;
-    const isWhole = plan.verdict === 'whole' && remaining === undefined;
+    const isWhole = plan.verdict === 'whole' && remaining === undefined && repositoryInFile === undefined;
     const unreadable = remaining?.problems ?? plan.unreadable ?? [];
     return {
       results: {
@@ -102,10 +102,12 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
         plan.unrestored?.some(isHelped) &&
           'The last segment is not restored yet. Run this restore again when the log has enough servers to continue.',
         plan.outsideChain && describeOutsideChain(plan.logId, plan.outsideChain),
+        repositoryInFile !== undefined &&
+          `Clients that use ${repositoryInFile} may be unable to read these entries until a repair has copied them.`,
         done.extended && 'The log continues in a new loglet.',
         'Keep the repository until a repair has copied these entries to the LogServers.',
       ).join('\n'),
-      next: remaining?.next ?? nextCommand('repair'),
+      next: remaining?.next ?? nextCommand(plan.unreadable ? 'assess' : 'repair'),
       exit: isWhole ? EXIT.done : EXIT.attention,
     };
   },
