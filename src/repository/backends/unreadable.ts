@@ -47,6 +47,9 @@ export async function download<T>(
   });
 }
 
+/** A store that finds damage in an object has declared its length before, so this is always a fault of the link. */
+class CutOff extends Error {}
+
 /**
  * Limits the size of a download, and fails it if it may have been cut off, because the missing bytes would look like
  * damage. A listing confirms the length of a reply that does not declare it. If the listing lacks the object, as it
@@ -70,7 +73,7 @@ function withProvenEnd<T>(
     const expected = size === undefined ? longest : Math.min(length, Math.max(0, size - from));
     if (received === expected) return result;
     longest = Math.max(longest ?? 0, received);
-    throw new Error(`the connection closed after ${received} bytes, which may not be the whole object`);
+    throw new CutOff(`the connection closed after ${received} bytes, which may not be the whole object`);
   };
 }
 
@@ -103,7 +106,7 @@ async function tryDownload<T>(
       return await request(one);
     } catch (error) {
       // An attempt that timed out was aborted by this client.
-      if (!one.signal.aborted) isSuspect = mayBeDamage(client.describe(error));
+      if (!one.signal.aborted && !(error instanceof CutOff)) isSuspect = mayBeDamage(client.describe(error));
       throw error;
     }
   };

@@ -45,7 +45,7 @@ function send(response: ServerResponse, framing: Framing, body: string, sent = b
 async function open(
   scheme: Scheme,
   framing: Framing,
-  cuts: { get?: number[]; list?: number[] } = {},
+  cuts: { get?: number[]; list?: number[]; only?: string } = {},
   names = ['data/a', 'data/b'],
 ) {
   const requests: string[] = [];
@@ -54,7 +54,8 @@ async function open(
     const [, from = 0, last = Infinity] = /(\d+)-(\d+)/.exec(headers.range ?? '') ?? [];
     const body = kind === 'get' ? CONTENT.slice(Number(from), Number(last) + 1) : toListing(scheme, names);
     requests.push(kind);
-    send(response, framing, body, cuts[kind]?.shift());
+    const isSpared = cuts.only !== undefined && !url.split('?')[0].endsWith(cuts.only);
+    send(response, framing, body, isSpared ? undefined : cuts[kind]?.shift());
   });
   const endpoint = `http://127.0.0.1:${(await listenForTest(server)).port}`;
   const repository = await OPENERS[scheme](`${scheme}://bucket`, { endpoint, firstAnswerMs: 30_000 });
@@ -90,6 +91,11 @@ describe.each(['s3', 'gs'] as const)('%s', (scheme) => {
 
   test('does not call an object damaged if the downloads of all objects end early', async () => {
     const { get } = await open(scheme, 'none', { get: Array(100).fill(7) });
+    await expect(get()).rejects.toMatchObject({ failure: 'unavailable' });
+  }, 60_000);
+
+  test('does not call an object damaged if only its downloads end early', async () => {
+    const { get } = await open(scheme, 'none', { get: Array(100).fill(7), only: 'a' });
     await expect(get()).rejects.toMatchObject({ failure: 'unavailable' });
   }, 60_000);
 
