@@ -11,7 +11,8 @@ import { RESUME_FLAG } from '../../../core/restate/application/subscriptions.ts'
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
-import { listTasks, listUrgentTasks } from '../../../engines/metastore/newCluster/tasks.ts';
+import { listUrgentTasks } from '../../../engines/metastore/newCluster/problems.ts';
+import { listTasks } from '../../../engines/metastore/newCluster/tasks.ts';
 import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { recapLoss } from '../../../plans/recap.ts';
 import { completePlan, runProcedure } from '../../../plans/steps.ts';

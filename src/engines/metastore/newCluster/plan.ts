@@ -11,9 +11,8 @@ import type { FoundSurvivor } from '../survivors.ts';
 import { findDefect, findListing, listMembership } from './clusters.ts';
 import { type Changes, converge, type Host } from './converge.ts';
 import { classifyHost, findRisk, type HostObservation } from './hostStates.ts';
-import { describeHostProblems } from './problems.ts';
+import { describeHostProblems, listUrgentTasks } from './problems.ts';
 import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
-import { listUrgentTasks } from './tasks.ts';
 
 /** What the operator has asked for. */
 export interface MembersRequest {

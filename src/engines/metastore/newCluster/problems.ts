@@ -36,7 +36,25 @@ export function listRestartFaults(made: NewMetaStore): string[] {
   });
 }
 
-export function listKeptHosts({ hosts = [], serving }: NewMetaStore): MemberHost[] {
+/** Lists the tasks that keep the recovery from being finished, because there is evidence that a restart would undo it. */
+export function listUrgentTasks(made: NewMetaStore): string[] {
+  return listOf(...listRestartFaults(made), made.hasShrunk && describeUnreadSettings(made));
+}
+
+/** etcd's own instructions shrink a cluster to one member with a setting that takes effect at every start. */
+export function describeUnreadSettings(made: NewMetaStore): string | undefined {
+  const [host] = listKeptHosts(made);
+  const isAlone = made.members.some(({ name, peers }) => name === host?.name && peers?.length === 1);
+  // An inspection reports the quota whenever it has found etcd's settings.
+  const isUnread = host !== undefined && host.state !== 'blocked' && host.quotaBytes === undefined;
+  if (made.engine === 'zookeeper' || !isAlone || !isUnread) return undefined;
+  return (
+    `Check that the settings of ${host.name}, which vlog-dr could not read, do not include \`force-new-cluster\`. ` +
+    'With that setting, it would leave the cluster at its next start.'
+  );
+}
+
+function listKeptHosts({ hosts = [], serving }: NewMetaStore): MemberHost[] {
   return hosts.filter((host) => serving.some(({ name }) => name === host.name));
 }
 

@@ -1,6 +1,6 @@
 import { inflect, listed, listOf } from '../../../core/text.ts';
 import { describeUnlistedLeft } from '../unlistedMembers.ts';
-import { listKeptHosts, listRestartFaults } from './problems.ts';
+import { describeUnreadSettings, listRestartFaults } from './problems.ts';
 import type { NewMetaStore } from './schema.ts';
 
 /** Lists the changes that the operator must still make, so that a restart of a service or a host does not undo the recovery. */
@@ -11,24 +11,6 @@ export function listTasks(made: NewMetaStore): string[] {
     describeRestartPolicies(made),
     describeLeftOut(made),
     describeUnlistedLeft(made.unread),
-  );
-}
-
-/** Lists the tasks that keep the recovery from being finished, because there is evidence that a restart would undo it. */
-export function listUrgentTasks(made: NewMetaStore): string[] {
-  return listOf(...listRestartFaults(made), made.hasShrunk && describeUnreadSettings(made));
-}
-
-/** etcd's own instructions shrink a cluster to one member with a setting that takes effect at every start. */
-function describeUnreadSettings(made: NewMetaStore): string | undefined {
-  const [host] = listKeptHosts(made);
-  const isAlone = made.members.some(({ name, peers }) => name === host?.name && peers?.length === 1);
-  // An inspection reports the quota whenever it has found etcd's settings.
-  const isUnread = host !== undefined && host.state !== 'blocked' && host.quotaBytes === undefined;
-  if (made.engine === 'zookeeper' || !isAlone || !isUnread) return undefined;
-  return (
-    `Check that the settings of ${host.name}, which vlog-dr could not read, do not include \`force-new-cluster\`. ` +
-    'With that setting, it would leave the cluster at its next start.'
   );
 }
 

@@ -18,8 +18,8 @@ import { RecordArchive } from '../../../repository/restate/records/recordArchive
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
+import { detectStoreKind } from '../nodes/storeKind.ts';
 import { orUnreadable } from '../observe/backedUp.ts';
-import { detectStoreKind } from '../observe/locateStore.ts';
 import { describeFollowedArchive } from './summary.ts';
 import { readNewestHeld, surveySurvivors } from './survivors.ts';
 

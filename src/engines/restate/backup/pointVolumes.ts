@@ -14,7 +14,7 @@ import { decodeSet } from '../format/decode.ts';
 import type { PartitionSnapshot } from '../format/partitionSnapshots.ts';
 import type { FoundPoint } from '../moments/points.ts';
 import { identAt, pollNodes } from '../nodes/nodeControl.ts';
-import { detectStoreKind } from '../observe/locateStore.ts';
+import { detectStoreKind } from '../nodes/storeKind.ts';
 import { isOfAnother } from '../observe/observe.ts';
 import { isThere } from '../observe/partitionSnapshots.ts';
 import { askForCopies, type HeldLog, lackingText } from './pointCopies.ts';

@@ -8,7 +8,7 @@ import type { Reporter } from '../../../system/ports.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { NodeControl, NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
-import { detectStoreKind } from '../observe/locateStore.ts';
+import { detectStoreKind } from './storeKind.ts';
 
 /** Finds the location of a node that must be stopped and started. */
 export function locateNode(locations: readonly NodeLocation[], name: string): NodeLocation {

@@ -9,13 +9,10 @@ import { withMethods } from '../../../system/ports.ts';
 import type { RestateClient } from '../client/client.ts';
 import type { RestateCluster } from '../cluster.ts';
 import type { ExpectedOwner } from '../context.ts';
+import { detectStoreKind } from '../nodes/storeKind.ts';
 import { BuiltinStore } from '../registers/builtinStore.ts';
 import { NodeRegisters } from '../registers/nodeRegisters.ts';
 import { cachedNodes } from './identity.ts';
-
-export function detectStoreKind({ description: { kind } }: RegisterStore): StoreKind {
-  return kind === 'etcd' || kind === 'object-store' ? kind : 'builtin';
-}
 
 export interface ConfiguredStore {
   /** The store to use if the registers are not accessed through the nodes. It is closed with the cluster. */

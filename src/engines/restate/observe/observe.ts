@@ -27,7 +27,7 @@ import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodePartitionTable, decodeSet } from '../format/decode.ts';
 import { type EventSources, listEventSources, mayReceiveEvents, withEvents } from '../format/eventSources.ts';
 import { type Handover, readHandover } from '../format/placeholders.ts';
-import { detectStoreKind } from './locateStore.ts';
+import { detectStoreKind } from '../nodes/storeKind.ts';
 import { observeLoss } from './measureLoss.ts';
 import { observeBackups } from './observeBackups.ts';
 import { observeEnds } from './observeEnds.ts';

@@ -12,9 +12,9 @@ import type { NodeLocation } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodedOrUndefined, decodeNodes, decodeSet } from '../format/decode.ts';
 import { showsNoNode } from '../nodes/dataLayout.ts';
+import { detectStoreKind } from '../nodes/storeKind.ts';
 import type { BackedUp } from './backedUp.ts';
 import { cachedNodes } from './identity.ts';
-import { detectStoreKind } from './locateStore.ts';
 import { isOfAnother, observeAllNodes, observeRestate } from './observe.ts';
 import { logletsIn } from './observeLogs.ts';
 

@@ -19,8 +19,8 @@ import { findClusterAt, findPoint } from '../moments/lineage/findBranch.ts';
 import { openRestatePoints } from '../moments/points.ts';
 import { unknownMoment } from '../moments/relativeTime.ts';
 import { showsNoNode } from '../nodes/dataLayout.ts';
+import { detectStoreKind } from '../nodes/storeKind.ts';
 import { cachedNodes } from '../observe/identity.ts';
-import { detectStoreKind } from '../observe/locateStore.ts';
 import { isOfAnother, observeAllNodes } from '../observe/observe.ts';
 import { CLAIMED_BY_ANOTHER, findHalfRestored, readClaim } from './claim.ts';
 

@@ -85,12 +85,12 @@ export const ARCHIVE_MUTATIONS: readonly Mutation[] = [
   ),
   mutation(
     'archive: a restore point hides later moments',
-    '(await compareCuts(points.repository, archived, point)) > 0',
+    '(await compareCuts(location, moment, point)) > 0',
     'false',
   ),
   mutation(
     'archive: a trim that a moment has missed makes a point the later cut',
-    '!(await hasSameLastSegment(repository, cut, other))',
+    '!(await hasSameLastSegment(location, moment, other))',
     'true',
   ),
   mutation('archive: a moment without its entries is listed as restorable', 'broken.size > 0', 'false'),
