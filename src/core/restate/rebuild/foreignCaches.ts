@@ -21,24 +21,24 @@ import { type SetEvidence, sameAddress } from './setEvidence.ts';
  */
 
 export interface Unconfirmed {
+  /** It comes from a node's cache, or from a store that names no cluster. */
   readonly cached: FoundRegister;
   /** The newest copy that is known to be this cluster's. */
   readonly own: FoundRegister | undefined;
 }
 
-/** Returns a node's copy of a register if it is later than those of the store and the backups. */
+/** Only the nodes configuration names a cluster, so the other registers of a store that lacks it may be anyone's. */
+function isOwn({ source, registers }: FoundSet): boolean {
+  return source === 'backup' || (source === 'store' && registers.has(NODES));
+}
+
+/** Returns the newest copy of a register, unless it is known to be this cluster's. */
 export function findUnconfirmed(key: string, sets: readonly FoundSet[]): Unconfirmed | undefined {
   const cached = newestCopy(
     key,
-    sets.filter(({ source }) => source === 'cache'),
+    sets.filter((set) => !isOwn(set)),
   );
-  // In an emptied store, the nodes begin a register anew.
-  const own = newestCopy(
-    key,
-    sets.filter(
-      ({ source, registers }) => source === 'backup' || (source === 'store' && registers.has(NODES)),
-    ),
-  );
+  const own = newestCopy(key, sets.filter(isOwn));
   return cached && cached.value.version > (own?.value.version ?? 0) ? { cached, own } : undefined;
 }
 
@@ -48,6 +48,13 @@ export function findForeignLogs(evidence: RunningEvidence): Problem[] {
   const { sets } = evidence;
   const difference = comparePartitions(sets) ?? compareChains(sets) ?? compareWithLoglets(evidence);
   if (difference === undefined) return [];
+  if (sets.some((set) => set.source === 'store' && !isOwn(set) && set.registers.has(CHAINS)))
+    return [
+      contradiction(
+        `${difference} Another cluster has probably left its metadata in the store. Stop the nodes, and empty the store ` +
+          'completely. Then start the nodes, and rebuild from the log-servers and the backups.',
+      ),
+    ];
   return [
     contradiction(
       `${difference} The nodes have probably read the metadata of another cluster that used their store. ` +
@@ -107,7 +114,7 @@ function compareWithLoglets({
     state && !askedIds.has(logletId) ? state.copy : [],
   );
   const byLog = grouped([...asked, ...others], ({ logletId }) => splitLogletId(logletId).logId);
-  const isEveryDiskSeen = cached.nodes?.nodes.every(
+  const isEveryDiskSeen = newestCopy(NODES, sets)?.set.nodes?.nodes.every(
     ({ address, roles, storageState }) =>
       !roles.includes('log-server') ||
       storageState === 'disabled' ||
@@ -130,6 +137,10 @@ function compareWithLoglets({
       ) ?? [];
     if (open !== undefined)
       return `Log ${logId} has left segment ${open} in ${cached.name}, but no log-server has sealed that segment.`;
+    // A competing seal can cause this too, so it counts only where no running node vouches for the chain.
+    const cut = cached.source === 'store' ? findCutShort(segments, loglets, confirmed) : undefined;
+    if (cut !== undefined)
+      return `Loglet ${cut} of log ${logId} has acknowledged records that its chain in ${cached.name} leaves out.`;
     const overlong = isEveryDiskSeen ? findOverlong(segments, new Map(loglets), confirmed) : undefined;
     if (overlong !== undefined)
       return `Segment ${overlong.index} of log ${logId} ends at ${overlong.end} in ${cached.name}, but every log-server has sealed it before that.`;
@@ -165,4 +176,20 @@ function findOverlong(
     if (isFinal && copies.every(({ localTail }) => base + localTail - 1n < end)) return { index, end };
   }
   return undefined;
+}
+
+/** Returns the index of a loglet that the chain ends before its known tail, or skips although it has records. */
+function findCutShort(
+  segments: readonly Segment[],
+  loglets: readonly (readonly [index: number, copies: readonly ScatteredCopy[]])[],
+  firstIndex: number,
+): number | undefined {
+  return loglets.find(([index, copies]) => {
+    const next = segments.find((segment) => segment.index > index);
+    const own = segments.find((segment) => segment.index === index);
+    const isTrimmed = own === undefined && next === segments[0] && next?.base !== 1n;
+    if (next === undefined || isTrimmed || index < firstIndex) return false;
+    const length = own === undefined ? 0n : next.base - own.base;
+    return copies.some(({ knownGlobalTail }) => knownGlobalTail - 1n > length);
+  })?.[0];
 }

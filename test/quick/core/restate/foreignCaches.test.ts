@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { listUnrelated } from '../../../../src/core/restate/rebuild/foreignDeployments.ts';
-import { PARTITIONS, SCHEMA } from '../../../../src/core/restate/values.ts';
+import { CHAINS, PARTITIONS, SCHEMA } from '../../../../src/core/restate/values.ts';
 import { encodeFlexbuffers } from '../../../../src/engines/restate/format/flexbuffers.ts';
 import { emptySchema } from '../../../../src/engines/restate/format/schemaRegister.ts';
 import {
@@ -83,6 +83,18 @@ test.each([
   ],
 ])('a cached chain is not doubted if %s', (_, evidence) => {
   expect(rebuilt({ sets: [MOVED_ON], ...evidence }).says).not.toContain(ANOTHER_CLUSTER);
+});
+
+test('the chains in a store without a nodes configuration are compared with the loglets too', () => {
+  const left = found('store', 'the store', { version: 9, chains: MOVED_ON.chains.logs, only: [CHAINS] });
+  const sets = [left, found('backup', 'backup 1')];
+  const judge = (first) => rebuilt({ sets, stored: everywhere({ 0: [first] }) });
+  expect(judge('open 90/90')).toMatchObject({
+    verdict: 'contradiction',
+    says: expect.stringContaining('empty the store completely'),
+  });
+  expect(judge('sealed 90/90').says).toContain('Loglet 0 of log 0 has acknowledged records');
+  expect(judge('sealed 3/3').verdict).not.toBe('contradiction');
 });
 
 test('a cached chain is refused if a partition has applied records beyond its end', () => {
