@@ -74,21 +74,17 @@ function comparePartitions(sets: readonly FoundSet[]): string | undefined {
   return `There are ${now} partitions in ${cached.name}, but ${before} in ${own.name}.`;
 }
 
-/** The index of a log's last segment never falls, and only a recovery changes the base of a segment. */
+/** The index of a log's last segment never falls. The bases show nothing, because a restore changes them after its first backup. */
 function compareChains(sets: readonly FoundSet[]): string | undefined {
   const pair = findUnconfirmed(CHAINS, sets);
   const [cached, own] = [pair?.cached.set, pair?.own?.set];
   if (!cached || !own) return undefined;
-  const wasRecovered = (cached.chains?.version ?? 0) >= FIRST_GUESS;
   for (const [logId, earlier] of own.chains?.logs ?? []) {
     const segments = cached.chains?.logs.get(logId) ?? [];
     const [now, before] = [segments.at(-1), withoutHold(earlier).at(-1)];
     if (now === undefined || before === undefined) continue;
     if (now.index < before.index)
       return `Log ${logId} ends with segment ${now.index} in ${cached.name}, but had reached segment ${before.index} in ${own.name}.`;
-    const next = segments.find(({ index }) => index >= before.index) ?? now;
-    if (!wasRecovered && (next.index === before.index ? next.base !== before.base : next.base < before.base))
-      return `Segment ${next.index} of log ${logId} begins at ${next.base} in ${cached.name}, but segment ${before.index} begins at ${before.base} in ${own.name}.`;
   }
   return undefined;
 }

@@ -38,18 +38,11 @@ test('a rebuild refuses a cached table with another number of partitions than th
   expect(verdict).not.toBe('proven');
 });
 
-test.each([
-  ['has another base', [segment(0, 0, 1n), segment(0, 2, 3n)], true],
-  ['continues before its base', [segment(0, 0, 1n), segment(0, 3, 3n)], true],
-  ['was empty, and has been replaced', [segment(0, 0, 1n), segment(0, 3, 50n)], false],
-])('a cached chain in which the last segment of the backup %s', (_, segments, isRefused) => {
-  const { says } = rebuilt({
-    sets: [
-      found('cache', 'the cache of n1', { version: 9, chains: new Map([[0, segments]]) }),
-      found('backup', 'backup 1', { chains: new Map([[0, [segment(0, 0, 1n), segment(0, 2, 50n)]]]) }),
-    ],
-  });
-  expect(says.includes(ANOTHER_CLUSTER)).toBe(isRefused);
+test('a cached chain is not doubted for another base than in the backup, which a restore causes', () => {
+  const startingAt = (base: bigint) => new Map([[0, [segment(0, 0, base)]]]);
+  const cache = found('cache', 'the cache of n1', { version: 9, chains: startingAt(214n) });
+  const backup = found('backup', 'backup 1', { chains: startingAt(215n) });
+  expect(rebuilt({ sets: [cache, backup] }).says).not.toContain(ANOTHER_CLUSTER);
 });
 
 const MOVED_ON = found('cache', 'the cache of n1', {
