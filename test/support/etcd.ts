@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Agent } from 'undici';
 import { EtcdMetaStore, type EtcdMetaStoreOptions } from '../../src/log/metastore/etcd/etcdMetaStore.ts';
 import { freePorts } from '../../src/system/network.ts';
+import { freeze } from './freeze.ts';
 
 interface Member {
   readonly name: string;
@@ -191,8 +192,12 @@ export class Etcd {
     );
   }
 
-  signal(name: string, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#processes.get(name)?.kill(signal);
+  freeze(name: string): Promise<void> {
+    return freeze(this.#processes.get(name));
+  }
+
+  thaw(name: string): void {
+    this.#processes.get(name)?.kill('SIGCONT');
   }
 
   /** Calls the etcd gateway directly, as another user of this etcd would. */

@@ -13,6 +13,7 @@ import {
 import { readServerStatus } from '../../src/log/zookeeper/serverStatus.ts';
 import { type SessionOptions, ZooKeeperSession } from '../../src/log/zookeeper/session.ts';
 import { freePorts } from '../../src/system/network.ts';
+import { freeze } from './freeze.ts';
 
 /** A real ZooKeeper server or ensemble on loopback. Use it inside `describeWith('zookeeper', …)`. */
 export class ZooKeeper {
@@ -96,8 +97,12 @@ export class ZooKeeper {
     for (const index of indexes) await rm(this.dataDir(index), { recursive: true, force: true });
   }
 
-  signal(index: number, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#processes.get(index)?.kill(signal);
+  freeze(index: number): Promise<void> {
+    return freeze(this.#processes.get(index));
+  }
+
+  thaw(index: number): void {
+    this.#processes.get(index)?.kill('SIGCONT');
   }
 
   dataDir(index: number): string {

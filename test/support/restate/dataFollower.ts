@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline';
 import type { FollowEvent } from '../../../src/engines/common/follow/status.ts';
 import type { StandbyEvent } from '../../../src/engines/restate/standby/follower.ts';
 import { RESULT_SCHEMAS } from '../../../src/schemas.ts';
+import { freeze } from '../freeze.ts';
 import { eventually } from '../restate.ts';
 
 const BIN = new URL('../../../bin/vlog-dr.js', import.meta.url).pathname;
@@ -56,8 +57,12 @@ class EventProcess<Event extends { event: string }> {
     return (this.#child.exitCode ?? this.#child.signalCode) === null;
   }
 
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#child.kill(signal);
+  freeze(): Promise<void> {
+    return freeze(this.#child);
+  }
+
+  thaw(): void {
+    this.#child.kill('SIGCONT');
   }
 
   /** Returns the exit code. */

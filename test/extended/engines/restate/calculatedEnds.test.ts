@@ -64,9 +64,9 @@ test('a follower waits for an unfinished rebuild, and then continues its history
     onTestFinished(async () => void (await follower.stop('SIGKILL')));
     await follower.until('base');
     // The follower must miss the seals, or its backup would state the ends.
-    follower.signal('SIGSTOP');
+    await follower.freeze();
   });
-  follower.signal('SIGCONT');
+  follower.thaw();
   const { cli } = sandbox;
   const readArchive = async () => JSON.parse((await cli.run(['backups', 'list', '--json'])).stdout).archive;
   const readEnd = async () => (await readArchive()).restorable.at(-1).until;

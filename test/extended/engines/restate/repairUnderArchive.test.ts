@@ -18,7 +18,7 @@ describeWith('s3', 'the replacement of a node under a follower that has stalled'
     const follower = new DataFollowerProcess(config);
     onTestFinished(async () => void (await follower.stop('SIGKILL')));
     await follower.until('base');
-    follower.signal('SIGSTOP');
+    await follower.freeze();
     await sandbox.until(sandbox.startLoad(), 20);
     await sandbox.stopLoad();
     await sandbox.replace('n3');
@@ -31,7 +31,7 @@ describeWith('s3', 'the replacement of a node under a follower that has stalled'
     expect(await repair.held).toBe(true);
     repair.goOn();
     await waitAtMost(realClock, STALL_MS, repair.ended);
-    follower.signal('SIGCONT');
+    follower.thaw();
     expect(await repair.ended).toMatchObject({ code: 0 });
 
     const since = Date.now();

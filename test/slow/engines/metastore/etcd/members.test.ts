@@ -88,11 +88,11 @@ describeWith('etcd', 'an etcd of three members', () => {
     const others = etcd.endpoints.filter((endpoint) => endpoint !== etcd.endpointOf(follower));
     const endpoints = [etcd.endpointOf(follower), ...others];
     const store = etcd.store({ prefix: '/hangs', endpoints });
-    etcd.signal(follower, 'SIGSTOP');
+    await etcd.freeze(follower);
     try {
       expect(await store.get(LOG)).toEqual(aChain());
     } finally {
-      etcd.signal(follower, 'SIGCONT');
+      etcd.thaw(follower);
     }
   });
 

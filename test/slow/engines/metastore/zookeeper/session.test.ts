@@ -121,12 +121,12 @@ describeWith('zookeeper', 'a ZooKeeper session', () => {
   test('an unanswered write has an unknown outcome, and a write without a connection has no effect', async () => {
     const session = await open({ timeoutMs: 1_000, url: zookeeper.url('/') });
     await expect.poll(() => session.children('/')).toContain('zookeeper');
-    zookeeper.signal(0, 'SIGSTOP');
+    await zookeeper.freeze(0);
     try {
       await expect(session.create('/sent')).rejects.toMatchObject({ failure: 'outcomeUnknown' });
       await expect(session.create('/unsent')).rejects.toMatchObject({ failure: 'unavailable' });
     } finally {
-      zookeeper.signal(0, 'SIGCONT');
+      zookeeper.thaw(0);
     }
     await expect.poll(() => session.children('/')).toContain('zookeeper');
     expect(await session.stat('/unsent')).toBeUndefined();
