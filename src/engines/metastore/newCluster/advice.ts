@@ -43,9 +43,6 @@ function adviseOnRisks(
   const host = hostStates.find(({ name, risk }) => risk && !hasConsent(given, 'set-aside', name));
   if (host === undefined) return undefined;
   const { name, risk, state } = host;
-  // A copy of a dropped member exits as soon as the serving member rejects it as removed.
-  if (risk === 'unread' && made.hasShrunk)
-    return `to compare the data of ${name} with that of the others, stop all members, and plan again: \`${command}\``;
   if (risk === 'unread')
     return (
       confirmCopy(name) ??

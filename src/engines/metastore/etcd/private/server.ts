@@ -43,6 +43,22 @@ const CLIENT_SOCKET = 'client:0';
 const PEER_SOCKET = 'peer:0';
 
 /**
+ * Until it has replayed its log, a copy connects to the old peers in the name of its member, and could acknowledge
+ * entries that the member lacks. etcd has no flag against that, but it honours Go's proxy variables, and nothing can
+ * listen on port 0. Go bypasses a proxy for loopback, except in CGI mode, where it refuses every plain HTTP request.
+ * Some versions of gRPC would send the gateway's connection to its own socket through the proxy too.
+ */
+const NO_PEERS = {
+  HTTP_PROXY: '127.0.0.1:0',
+  HTTPS_PROXY: '127.0.0.1:0',
+  NO_PROXY: '[unix://client]:0,client:0',
+  REQUEST_METHOD: 'GET',
+  http_proxy: undefined,
+  https_proxy: undefined,
+  no_proxy: undefined,
+};
+
+/**
  * Runs an etcd while `use` runs. The copy lacks the protection of the site's certificates, so this etcd listens
  * only on sockets in a private directory, whatever addresses its data contains.
  */
@@ -61,7 +77,7 @@ export async function withIsolated<T>(
     program: join(context.installation.dir, 'etcd'),
     args: buildFlags(context, start),
     cwd: sockets.path,
-    env: cleanEnvironment(),
+    env: { ...cleanEnvironment(), ...NO_PEERS },
     stopSignal: 'SIGTERM',
     signal: context.signal,
     starting: { forMs: timeoutMs, everyMs: 50 },

@@ -1,7 +1,9 @@
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { chmod, readFile, rm, truncate, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import {
   compareDatabases,
   databaseFile,
@@ -91,6 +93,24 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
     await site.restartFrom(savedAs);
     expect(await site.etcdctl('get', '/routes')).toContain('old');
     await expect(site.etcdctl('watch', '/routes', '--rev=900000000')).rejects.toThrow(/compacted/);
+  }, 120_000);
+
+  it('contacts neither the peers of the member whose directory it opens, nor a proxy', async () => {
+    const etcd = await Etcd.start();
+    onTestFinished(() => etcd.stop());
+    await etcd.kill('m1', 'm2', 'm3');
+    vi.stubEnv('https_proxy', 'http://127.0.0.1:1');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const contacted = vi.fn((socket) => socket.destroy());
+    for (const name of ['m2', 'm3']) {
+      const peer = createServer(contacted).listen(Number(new URL(etcd.peerOf(name)).port), '127.0.0.1');
+      onTestFinished(() => void peer.close());
+      await once(peer, 'listening');
+    }
+    const first = { name: 'm1', clientUrl: etcd.endpointOf('m1'), peerUrl: etcd.peerOf('m1') };
+    const admin = await openAdmin(etcd, { members: [first] });
+    const copy = await admin.read({ origin: 'data directory', name: etcd.dataDirOf('m1') }, RUN);
+    expect([copy.sound, contacted.mock.calls.length]).toEqual([true, 0]);
   }, 120_000);
 
   it.skipIf(!HAS_OTHER_ACCOUNT)(
