@@ -9,6 +9,7 @@ import {
 } from '@azure/storage-blob';
 import { omitUndefined } from '../../core/compare.ts';
 import { messageOf, PortError } from '../../core/errors.ts';
+import { INPUT_LIMITS } from '../../core/limits.ts';
 import { listOf } from '../../core/text.ts';
 import { joinBuffers } from '../../system/buffers.ts';
 import { filesNow } from '../../system/files.ts';
@@ -30,10 +31,11 @@ import {
 } from './bucketRepository.ts';
 import { missingCredentials, selectEnvironment } from './credentials.ts';
 import type { ListRequest, Page } from './listing.ts';
-import { type Attempt, readChunks, streamUpload } from './progress.ts';
+import { type Attempt, EMPTY_OBJECT_STATUS, readChunks, streamUpload } from './progress.ts';
 
 /** `Requester` does the retrying, because it must know whether an earlier attempt may have succeeded. */
 const PIPELINE = { retryOptions: { maxTries: 1 } } as const;
+const LONGER_THAN_ANY_OBJECT = 2 * INPUT_LIMITS.objectBytes;
 
 /**
  * Opens `az://container/prefix` without contacting the server. The account and credentials come from the
@@ -185,12 +187,18 @@ class AzureClient implements BucketClient {
 
   read(name: string, attempt: Attempt, range?: ByteRange): Promise<Uint8Array | undefined> {
     return this.#unlessMissing(async () => {
-      const { readableStreamBody: body, contentLength = 0 } = await this.#container
+      // The SDK sends no range that starts at the first byte unless it has an end.
+      const { from, length } = range ?? { from: 0, length: LONGER_THAN_ANY_OBJECT };
+      const reply = await this.#container
         .getBlobClient(name)
-        .download(range?.from, range?.length, { abortSignal: attempt.signal, maxRetryRequests: 0 });
+        .download(from, length, { abortSignal: attempt.signal, maxRetryRequests: 0 })
+        .catch((error: unknown) => {
+          if (range !== undefined || this.describe(error).status !== EMPTY_OBJECT_STATUS) throw error;
+        });
+      if (reply === undefined) return new Uint8Array();
+      const { readableStreamBody: body, contentLength = 0, contentRange } = reply;
       if (body === undefined) throw new Error('the response has no body');
-      // The SDK rejects a reply without a length.
-      const headers = { 'content-length': String(contentLength) };
+      const headers = { 'content-length': String(contentLength), 'content-range': contentRange };
       return joinBuffers(await readChunks(body, attempt, () => headers));
     });
   }

@@ -11,8 +11,8 @@ export interface Attempt extends Pacing {
   readonly timeoutMs: number;
   /** Present if the request downloads an object. */
   readonly sizeLimit?: SizeLimit;
-  /** Receives the length of a download that may have been cut off unnoticed. */
-  readonly onUnframed?: (bytes: number) => void;
+  /** Receives the length of a download, and the size of the whole object if the reply states it. */
+  readonly onDownloaded?: (bytes: number, objectBytes: number | undefined) => void;
   /** Restarts the timeout. The next progress is due within `withinMs`, by default `timeoutMs`. */
   progress(withinMs?: number): void;
 }
@@ -63,7 +63,7 @@ export function isUnframed(headers: ReplyHeaders): boolean {
  */
 export async function readChunks(
   body: AsyncIterable<unknown>,
-  { sizeLimit, onUnframed, ...pacing }: Attempt,
+  { sizeLimit, onDownloaded, ...pacing }: Attempt,
   readHeaders: () => ReplyHeaders,
 ): Promise<Buffer[]> {
   const { storedBytes = INPUT_LIMITS.objectBytes, isStated, isDocument } = sizeLimit ?? {};
@@ -82,9 +82,23 @@ export async function readChunks(
     // Such a reply does not prove that the object is damaged.
     throw isReply() ? tooLarge(replyBytes, 'The reply') : (sizeLimit?.refuse() ?? error);
   });
-  if (isUnframed(readHeaders())) onUnframed?.(sumBy(chunks, ({ length }) => length));
+  const received = sumBy(chunks, ({ length }) => length);
+  onDownloaded?.(received, findObjectSize(readHeaders()));
   return chunks;
 }
+
+/** `Content-Length` does not count, because a gateway sets it to the length of whatever it passes on. */
+function findObjectSize(headers: ReplyHeaders): number | undefined {
+  const size =
+    headers['x-goog-stored-content-length'] ?? /\/(\d+)$/.exec(headers['content-range'] ?? '')?.[1];
+  return size === undefined ? undefined : Number(size);
+}
+
+/**
+ * S3 and Azure state an object's size only in the reply to a range, so a whole object is requested as the range
+ * from its first byte. They refuse that range with this status if the object is empty.
+ */
+export const EMPTY_OBJECT_STATUS = 416;
 
 /** An upload of at most this size is sent in one piece. */
 export const SLICE_BYTES: number = 128 * 1024;

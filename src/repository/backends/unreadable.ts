@@ -52,8 +52,8 @@ class CutOff extends Error {}
 
 /**
  * Limits the size of a download, and fails it if it may have been cut off, because the missing bytes would look like
- * damage. A listing confirms the length of a reply that does not declare it. If the listing lacks the object, as it
- * does behind a delete marker, two attempts must agree.
+ * damage. If the reply does not state the object's size, a listing does. If the listing lacks the object, as it does
+ * behind a delete marker, two attempts must agree.
  */
 function withProvenEnd<T>(
   store: Store,
@@ -64,16 +64,17 @@ function withProvenEnd<T>(
   let longest: number | undefined;
   return async (one) => {
     let received: number | undefined;
-    const onUnframed = (bytes: number): void => {
-      received = bytes;
+    let stated: number | undefined;
+    const onDownloaded = (bytes: number, objectBytes: number | undefined): void => {
+      [received, stated] = [bytes, objectBytes];
     };
-    const result = await read({ ...one, sizeLimit: findSizeLimit(key), onUnframed });
+    const result = await read({ ...one, sizeLimit: findSizeLimit(key), onDownloaded });
     if (received === undefined || received === length) return result;
-    const size = await findListedSize(store, key, one);
+    const size = stated ?? (await findListedSize(store, key, one));
     const expected = size === undefined ? longest : Math.min(length, Math.max(0, size - from));
     if (received === expected) return result;
     longest = Math.max(longest ?? 0, received);
-    throw new CutOff(`the connection closed after ${received} bytes, which may not be the whole object`);
+    throw new CutOff(`the reply ended after ${received} bytes, which may not be the whole object`);
   };
 }
 

@@ -26,7 +26,7 @@ function toListing(scheme: Scheme, names: string[]): string {
   const each = (toXml: (name: string) => string): string => names.map(toXml).join('');
   return scheme === 's3'
     ? `<ListBucketResult>${each((name) => `<Contents><Key>${name}</Key><Size>10</Size></Contents>`)}</ListBucketResult>`
-    : `<EnumerationResults><Blobs>${each((name) => `<Blob><Name>${name}</Name><Properties/></Blob>`)}</Blobs></EnumerationResults>`;
+    : `<EnumerationResults><Blobs>${each((name) => `<Blob><Name>${name}</Name><Properties><Content-Length>10</Content-Length></Properties></Blob>`)}</Blobs></EnumerationResults>`;
 }
 
 function send(response: ServerResponse, framing: Framing, body: string, sent = body.length): void {
@@ -41,11 +41,14 @@ function send(response: ServerResponse, framing: Framing, body: string, sent = b
   else response.write(body.slice(0, sent), () => response.socket?.end());
 }
 
-/** The store ends its downloads and listings after as many bytes as `cuts` says, in order, and later sends them whole. */
+/**
+ * The store ends its downloads and listings after as many bytes as `cuts` says, in order, and later sends them whole.
+ * With `isReframed`, a gateway passes the remaining bytes on as a complete reply.
+ */
 async function open(
   scheme: Scheme,
   framing: Framing,
-  cuts: { get?: number[]; list?: number[]; only?: string } = {},
+  cuts: { get?: number[]; list?: number[]; only?: string; isReframed?: boolean; statesSize?: boolean } = {},
   names = ['data/a', 'data/b'],
 ) {
   const requests: string[] = [];
@@ -55,7 +58,11 @@ async function open(
     const body = kind === 'get' ? CONTENT.slice(Number(from), Number(last) + 1) : toListing(scheme, names);
     requests.push(kind);
     const isSpared = cuts.only !== undefined && !url.split('?')[0].endsWith(cuts.only);
-    send(response, framing, body, isSpared ? undefined : cuts[kind]?.shift());
+    const sent = isSpared ? undefined : cuts[kind]?.shift();
+    if (cuts.statesSize && scheme === 'gs') response.setHeader('x-goog-stored-content-length', 10);
+    else if (cuts.statesSize && headers[scheme === 's3' ? 'range' : 'x-ms-range'])
+      response.setHeader('content-range', `bytes ${from}-${Number(from) + body.length - 1}/10`);
+    send(response, framing, cuts.isReframed ? body.slice(0, sent) : body, sent);
   });
   const endpoint = `http://127.0.0.1:${(await listenForTest(server)).port}`;
   const repository = await OPENERS[scheme](`${scheme}://bucket`, { endpoint, firstAnswerMs: 30_000 });
@@ -98,12 +105,30 @@ describe.each(['s3', 'gs'] as const)('%s', (scheme) => {
     const { get } = await open(scheme, 'none', { get: Array(100).fill(7), only: 'a' });
     await expect(get()).rejects.toMatchObject({ failure: 'unavailable' });
   }, 60_000);
+});
 
-  test.each(['length', 'chunks'] as const)('needs no listing for a download with %s', async (framing) => {
-    const { get, requests } = await open(scheme, framing);
+describe.each([
+  ['s3', 'length'],
+  ['s3', 'chunks'],
+  ['gs', 'length'],
+  ['gs', 'chunks'],
+  ['az', 'length'],
+] as const)('%s behind a gateway that frames its replies by %s', (scheme, framing) => {
+  test.each([true, false])('repeats a shortened download (size stated: %s)', async (statesSize) => {
+    const { get } = await open(scheme, framing, { get: [7, 0], isReframed: true, statesSize });
+    expect(await get()).toBe(CONTENT);
+  });
+
+  test('needs no listing if the reply states the size of the object', async () => {
+    const { get, requests } = await open(scheme, framing, { statesSize: true });
     expect([await get(), requests]).toEqual([CONTENT, ['get']]);
   });
 });
+
+test('an object that a gateway always shortens is unavailable, and not damaged', async () => {
+  const cuts = { get: Array(100).fill(7), only: 'a', isReframed: true, statesSize: true };
+  await expect((await open('s3', 'length', cuts)).get()).rejects.toMatchObject({ failure: 'unavailable' });
+}, 60_000);
 
 test('Azure refuses a download without a length', async () => {
   await expect((await open('az', 'none', { get: [7] })).get()).rejects.toMatchObject({

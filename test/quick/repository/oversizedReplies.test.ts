@@ -31,6 +31,14 @@ async function open(scheme: keyof typeof OPENERS, answer: RequestListener, reque
   return repository;
 }
 
+function describeObject({ length }: Buffer) {
+  return {
+    etag: '"1"',
+    'content-range': `bytes 0-${length - 1}/${length}`,
+    'x-goog-stored-content-length': length,
+  };
+}
+
 /** The reply never ends, so a client that does not stop at the limit waits forever. */
 function answerTooMuch(status: number) {
   return vi.fn<RequestListener>((_, response) => void response.writeHead(status).write(LARGE));
@@ -73,7 +81,7 @@ describe.each(['s3', 'az'] as const)('%s', (scheme) => {
   });
 
   test('downloads an object that is larger than any other reply may be', async () => {
-    const headers = { etag: '"1"', 'content-length': LARGE.length };
+    const headers = { ...describeObject(LARGE), 'content-length': LARGE.length };
     const repository = await open(scheme, (_, response) => response.writeHead(200, headers).end(LARGE));
     expect((await repository.get('a.json'))?.length).toBe(LARGE.length);
   });
@@ -95,11 +103,11 @@ test.each(['s3', 'az', 'gs'] as const)('%s: an oversized reply leaves a write un
 });
 
 test.each(['s3', 'gs'] as const)(
-  '%s: downloads a large object of unknown size after a stall',
+  '%s: downloads a large object without a declared length after a stall',
   async (scheme) => {
     const bytes = LARGE.subarray(0, 8 * MIB);
     const answer = vi.fn<RequestListener>((_, response) =>
-      response.writeHead(200, { etag: '"1"' }).end(bytes),
+      response.writeHead(200, describeObject(bytes)).end(bytes),
     );
     answer.mockImplementationOnce(
       (_, response) => void response.writeHead(200, { etag: '"1"' }).write(bytes),

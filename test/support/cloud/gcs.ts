@@ -15,7 +15,7 @@ interface Stored {
   readonly bytes: Buffer;
   readonly timeCreated: string;
 }
-type Reply = readonly [status: number, body?: object | string | Buffer];
+type Reply = readonly [status: number, body?: object | string | Buffer, objectBytes?: number];
 
 /**
  * A stand-in for the part of Google Cloud Storage's JSON API that the repository uses, written from the API
@@ -26,8 +26,9 @@ export async function startGcs(): Promise<CloudService> {
   const buckets = new Map<string, Map<string, Stored>>();
   // Closing an idle connection could race with a write, whose outcome would then be unknown.
   const server = createServer({ keepAliveTimeout: 0 }, async (request, response) => {
-    const [status, body] = answer(buckets, request, await buffer(request));
+    const [status, body, objectBytes] = answer(buckets, request, await buffer(request));
     const isRaw = typeof body === 'string' || Buffer.isBuffer(body);
+    if (objectBytes !== undefined) response.setHeader('x-goog-stored-content-length', objectBytes);
     response.writeHead(status, { 'content-type': isRaw ? 'text/html' : 'application/json; charset=UTF-8' });
     response.end(isRaw ? body : JSON.stringify(body));
   });
@@ -97,9 +98,10 @@ function answer(buckets: Map<string, Map<string, Stored>>, request: IncomingMess
   const missing = `No such object: ${bucket}/${name}`;
   if (object === undefined) return isDownload ? [404, missing] : failure(404, 'notFound', missing);
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(request.headers.range ?? '') ?? [];
-  if (first !== undefined) return [206, object.bytes.subarray(Number(first), Number(last) + 1)];
-  if (request.method !== 'DELETE')
-    return [200, isDownload ? object.bytes : { name, timeCreated: object.timeCreated }];
+  if (first !== undefined)
+    return [206, object.bytes.subarray(Number(first), Number(last) + 1), object.bytes.length];
+  if (isDownload) return [200, object.bytes, object.bytes.length];
+  if (request.method !== 'DELETE') return [200, { name, timeCreated: object.timeCreated }];
   objects.delete(name);
   return [204];
 }

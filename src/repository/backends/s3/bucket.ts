@@ -25,7 +25,7 @@ import type { ByteRange, ObjectLocation, TaggedObject } from '../../repository.t
 import type { StoreFailure } from '../bucketFailures.ts';
 import type { BucketClient, CopiedPart, Part, StagedPart, Upload } from '../bucketRepository.ts';
 import type { ListRequest, Page } from '../listing.ts';
-import type { Attempt } from '../progress.ts';
+import { type Attempt, EMPTY_OBJECT_STATUS } from '../progress.ts';
 import { createS3Client, createSender, type S3ClientOptions, type Sender } from './client.ts';
 import { describeS3Failure } from './failures.ts';
 import { encryptionHeaders, type Protection, REPLACEABLE } from './protection.ts';
@@ -224,15 +224,18 @@ export class S3Bucket implements BucketClient {
     range?: ByteRange,
     versionId?: string,
   ): Promise<Uint8Array | undefined> {
-    const Range = range && `bytes=${range.from}-${range.from + range.length - 1}`;
+    const Range = range === undefined ? 'bytes=0-' : `bytes=${range.from}-${range.from + range.length - 1}`;
     const command = new GetObjectCommand({ ...this.#object(name), Range, VersionId: versionId });
-    const object = await this.send(command, attempt).catch((error: unknown) => {
+    try {
+      const { Body } = await this.send(command, attempt);
+      return Body && toBytes(await (Body as Readable).toArray());
+    } catch (error) {
+      const failure = this.describe(error);
+      if (range === undefined && failure.status === EMPTY_OBJECT_STATUS) return new Uint8Array();
       // A store names the missing object, whereas a proxy that does not know the path sends a bare 404.
-      if (['NoSuchKey', 'NoSuchVersion'].includes(this.describe(error).name)) return undefined;
+      if (['NoSuchKey', 'NoSuchVersion'].includes(failure.name)) return undefined;
       throw error;
-    });
-    if (object?.Body === undefined) return undefined;
-    return toBytes(await (object.Body as Readable).toArray());
+    }
   }
 
   async *list({ prefix, after, size, send }: ListRequest): AsyncIterable<Page> {
