@@ -179,7 +179,7 @@ function totalLossText(assessment: Assessment): string[] {
   const hasDamagedBackup = [archive, restorePoint].some((backup) => backup?.problems?.length);
   const cost =
     restorableAt !== null
-      ? `${entries}: a restore returns to ${formatTime(restorableAt)}`
+      ? `${entries}: a restore returns to ${formatTime(restorableAt)}, if the listed objects are intact`
       : logs.some(({ data }) => data !== null)
         ? `${entries}, with the playbook restore-in-place: the backups have no moment for \`restore --to\``
         : `every entry (${lostEntries} now): ${hasDamagedBackup ? 'no backup is intact' : 'none is backed up'}`;
