@@ -133,6 +133,15 @@ function logsSummary({ logs }: Assessment): string[] {
 
 /** The next step comes from the most severe finding that a command can fix. */
 export function nextAfterAssess(assessment: Assessment): string {
+  const step = chooseNextStep(assessment);
+  const { findings, cluster } = assessment;
+  const lacking = findings.find(({ code, servers }) => code === 'CONFIG_OUTDATED' && servers)?.servers;
+  return lacking === undefined || cluster.engine !== 'native'
+    ? step
+    : `add ${listed(lacking)} to the configuration as described above, and assess again. If that is impossible: ${step}`;
+}
+
+function chooseNextStep(assessment: Assessment): string {
   const { next, verdict, cluster, findings } = assessment;
   const exportLater = findings.find(({ code }) => code === 'LATER_ENTRIES_NOT_EXPORTED')?.next;
   if (verdict === 'ok' && exportLater) return `\`${exportLater}\``;

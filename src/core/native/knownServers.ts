@@ -1,6 +1,7 @@
 import type { Location, NodesetMember, SuccessorRule } from '../durability.ts';
 import type { ChainEvidence, ObservedServer, ServerAnswer } from '../evidence.ts';
 import type { ServerId } from '../ids.ts';
+import { listed } from '../text.ts';
 import type { Chain } from './chain.ts';
 import type { Descriptor } from './descriptor.ts';
 import { isEnsemble, isHosted } from './logletKinds.ts';
@@ -46,6 +47,24 @@ export function listServers(
       detail: 'it is not in the configuration, so it has no address',
     },
   }));
+}
+
+/** Whether a LogServer was never asked, because the configuration has no address for it. */
+export function isUnconfigured(server: ObservedServer): boolean {
+  return !server.configured && server.answer.kind === 'silent' && !isEnsemble(server);
+}
+
+/** The step that lets the wanted servers answer. One that the configuration lacks may be running already. */
+export function adviseReaching(
+  servers: readonly { readonly id: ServerId; readonly isUnconfigured?: true }[],
+  wouldSettle: readonly (readonly ServerId[])[],
+  wanted: string,
+): string {
+  const needed = servers.filter(({ id }) => wouldSettle.length === 0 || wouldSettle.flat().includes(id));
+  const lacking = needed.flatMap(({ id, isUnconfigured }) => (isUnconfigured ? [id] : []));
+  return lacking.length > 0
+    ? `add ${listed(lacking)} to \`logServers\` in the configuration`
+    : `bring back ${wanted} (with the original disks)`;
 }
 
 /** Collects the lists of servers in the evidence. Decoded values share a few lists, so each is read once. */

@@ -2,6 +2,7 @@ import type { Typed } from '../../../cli/app.ts';
 import { sameCommand } from '../../../cli/typed.ts';
 import { consentArgs, inlineCommand, type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { hasConsent } from '../../../core/consent.ts';
+import { adviseReaching } from '../../../core/native/knownServers.ts';
 import { type Advice, anyOfText, listed, logsText } from '../../../core/text.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
@@ -79,5 +80,5 @@ export function adviseBringingBack({ logs, servers }: RebuildPlan, { command }: 
   );
   if (silent.length === 0) return needsDisks ? RETURN_TO_DISKS : undefined;
   const wanted = waiting.wouldSettle.length > 0 ? anyOfText(waiting.wouldSettle) : listed(silent);
-  return `bring back ${wanted} (with the original disks), and plan again: \`${command}\``;
+  return `${adviseReaching(servers, waiting.wouldSettle, wanted)}, and plan again: \`${command}\``;
 }

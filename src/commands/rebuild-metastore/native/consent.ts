@@ -4,6 +4,7 @@ import { zoneOf } from '../../../core/durability.ts';
 import type { Observation, ObservedServer } from '../../../core/evidence.ts';
 import type { ServerId } from '../../../core/ids.ts';
 import type { Chain } from '../../../core/native/chain.ts';
+import { isUnconfigured } from '../../../core/native/knownServers.ts';
 import { storesNamed, storesRetired } from '../../../core/native/membership.ts';
 import {
   dependsOnLocations,
@@ -83,7 +84,8 @@ function oldControlPlaneCouldExtend(
   });
 }
 
-export function describeServer({ serverId: id, answer }: ObservedServer): RebuildPlan['servers'][number] {
+export function describeServer(server: ObservedServer): RebuildPlan['servers'][number] {
+  const { serverId: id, answer } = server;
   switch (answer.kind) {
     case 'answered': {
       const { storeId, generation, retired } = answer.status;
@@ -91,7 +93,12 @@ export function describeServer({ serverId: id, answer }: ObservedServer): Rebuil
       return { id, state, storeId, ...(generation && { generation }) };
     }
     case 'silent':
-      return { id, state: 'silent', detail: answer.detail };
+      return {
+        id,
+        state: 'silent',
+        detail: answer.detail,
+        ...(isUnconfigured(server) && { isUnconfigured: true }),
+      };
     case 'unadmitted':
       return { id, state: 'not admitted', storeId: answer.status.storeId };
     case 'other cluster':

@@ -3,7 +3,7 @@ import { EXIT, type ExitCode } from '../../../core/errorCatalogue.ts';
 import { DrError, type Effect, refusal } from '../../../core/errors.ts';
 import type { LogPlan } from '../../../core/native/reconstruct/rebuild.ts';
 import { settleText } from '../../../core/native/reconstruct/text.ts';
-import { capital, listOf, logsText } from '../../../core/text.ts';
+import { capital, listed, listOf, logsText } from '../../../core/text.ts';
 import { adviseWholeRestore } from './advice.ts';
 import type { RebuildPlan } from './schema.ts';
 
@@ -36,9 +36,14 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
     : needs.length > 0
       ? `or accept the risk with ${flagsText(needs)}`
       : 'and plan again';
+  const lacking = plan.servers.filter(({ isUnconfigured }) => isUnconfigured).map(({ id }) => id);
+  const remedy =
+    lacking.length > 0
+      ? `Add ${listed(lacking)} to the configuration, and bring back any other server that can resolve this`
+      : 'Bring back the servers that can resolve this';
   throw refusal(unsealable === undefined ? 'E_CONSENT_MISSING' : 'E_UNSEALABLE', {
     message,
-    hint: `Bring back the servers that can resolve this, ${otherwise}.`,
+    hint: `${remedy}, ${otherwise}.`,
     context: { logs: refused.map((log) => log.logId), needs, wouldSettle: first.wouldSettle },
   });
 }

@@ -86,7 +86,9 @@ function unlistedText({ unlistedLogsMayBeOn: servers }: RebuildPlan): string[] {
 }
 
 function serversText({ servers }: RebuildPlan): string {
-  const groups = [...grouped(servers, ({ state }) => (state === 'silent' ? 'unreachable' : state))];
+  const describe = ({ state, isUnconfigured }: RebuildPlan['servers'][number]): string =>
+    isUnconfigured ? 'not in the configuration' : state === 'silent' ? 'unreachable' : state;
+  const groups = [...grouped(servers, describe)];
   const texts = groups.map(([state, own]) => `${names(own.map(({ id }) => id))} ${state}`);
   return `Servers: ${texts.join('; ') || 'none'}`;
 }

@@ -2,6 +2,7 @@ import { nextCommand } from '../../../core/commandLine.ts';
 import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
+import { adviseReaching } from '../../../core/native/knownServers.ts';
 import type { SealStep } from '../../../core/native/seal.ts';
 import { anyOfText } from '../../../core/text.ts';
 import { assertNotAlive, checkPromptly } from '../../../engines/native/observe/liveness.ts';
@@ -27,7 +28,7 @@ export const sealKind: LogCommand<SealPlan, SealStep> = {
     const missing = missingFlags({ needs, given });
     if (missing.length === 0) return undefined;
     if (able.length === 0) return hasConsent(missing, 'accept-loss') ? RETURN_TO_DISKS : undefined;
-    return `bring back ${anyOfText(able)} (with the original disks), and plan again: \`${command}\``;
+    return `${adviseReaching(members, able, anyOfText(able))}, and plan again: \`${command}\``;
   },
   exitCode: (plan) =>
     plan.sealable && !hasConsent(plan.given, 'accept-loss') ? exitByDecision(plan) : EXIT.attention,

@@ -29,6 +29,7 @@ export function sealText(plan: SealPlan): string {
 function memberText(member: SealPlan['members'][number]): string {
   if (member.partialTail !== undefined)
     return `  ${member.id}  PARTIAL COPY, holds up to ${member.partialTail}`;
+  if (member.isUnconfigured) return `  ${member.id}  NOT IN THE CONFIGURATION`;
   const tail = member.localTail === undefined ? '' : `, holds up to ${member.localTail}`;
   return `  ${member.id}  ${member.state === 'silent' ? 'UNREACHABLE' : member.state.toUpperCase()}${tail}`;
 }

@@ -160,6 +160,8 @@ export const rebuildSchema = z.strictObject({
       storeId: storeIdSchema.exactOptional(),
       generation: generationSchema.exactOptional(),
       detail: z.string().exactOptional(),
+      /** Set if the server is silent because the configuration has no address for it. */
+      isUnconfigured: z.literal(true).exactOptional(),
     }),
   ),
   rejectedEvidence: z.array(z.string()),

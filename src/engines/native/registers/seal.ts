@@ -7,6 +7,7 @@ import { type Chain, lastSegment, type Segment } from '../../../core/native/chai
 import { toSegment } from '../../../core/native/descriptor.ts';
 import { canContinue } from '../../../core/native/ensemble.ts';
 import { compareGenerations, FIRST_GENERATION, greatestGeneration } from '../../../core/native/generation.ts';
+import { isHosted } from '../../../core/native/logletKinds.ts';
 import { NO_CONSENT } from '../../../core/native/reconstruct/consent.ts';
 import { reconstructLog } from '../../../core/native/reconstruct/reconstruct.ts';
 import {
@@ -53,9 +54,11 @@ export async function observeSeal(cluster: Cluster, request: SealRequest): Promi
   const backedUp = await readBackedUpEnd(cluster, request.logId, target.segment.logletId);
   const responses = await storesOf(target.segment, cluster.logServers).states();
   const partial = new Map(partialTails(responses).map(({ serverId, localTail }) => [serverId, localTail]));
+  const isUnconfigured = (id: ServerId): boolean => !cluster.logServers.has(id) && !isHosted(target.segment);
   const members = responses.replies.map((reply): SealState['members'][number] => {
     const id = reply.serverId;
-    if (reply.kind === 'nothing') return { id, state: 'silent' };
+    if (reply.kind === 'nothing')
+      return { id, state: 'silent', ...(isUnconfigured(id) && { isUnconfigured: true }) };
     if (reply.kind === 'no')
       return { id, state: 'without a copy', ...omitUndefined({ partialTail: partial.get(id) }) };
     const { sealed, localTail, tailAtSeal, knownCommitted } = reply.value;

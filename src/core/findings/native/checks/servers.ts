@@ -4,6 +4,7 @@ import { isRunningUnseen, type ObservedServer } from '../../../evidence.ts';
 import type { ServerId } from '../../../ids.ts';
 import { describeDegraded, describeSplit } from '../../../native/ensemble.ts';
 import { describeGeneration, type Generation } from '../../../native/generation.ts';
+import { isUnconfigured } from '../../../native/knownServers.ts';
 import { isEnsemble, storeTraits } from '../../../native/logletKinds.ts';
 import type { DamagedRecord } from '../../../native/logletState.ts';
 import { storesNamed, storesRetired } from '../../../native/membership.ts';
@@ -50,16 +51,25 @@ const serverUnreachable = eachServer(({ server, state }, cluster) => {
   const detail = server.answer.kind === 'silent' ? ` (${server.answer.detail})` : '';
   const message =
     `${nameOf(server)} does not answer${detail}. ${holds(cluster, server.serverId)}` +
-    `${storeTraits(server).unreachableAdvice}${adviseConfiguring(server)}`;
+    `${storeTraits(server).unreachableAdvice}`;
   return { code: 'SERVER_UNREACHABLE', message };
 });
 
-/** Only the chains name such a server, and they do not record its address. */
-function adviseConfiguring(server: ObservedServer): string {
-  if (server.configured || isEnsemble(server)) return '';
-  const location = server.location || 'LOCATION';
-  return ` If it still exists, add \`{id: ${server.serverId}, url: URL, location: ${location}}\` to \`logServers\`.`;
-}
+/** Only the chains name such servers, and they do not record their addresses. */
+const serversUnconfigured: Check<ClusterState> = ({ servers }) => {
+  const lacking = [...servers.values()].flatMap(({ server, state }) =>
+    state === 'unreachable' && isUnconfigured(server) ? [server] : [],
+  );
+  if (lacking.length === 0) return [];
+  const serverIds = lacking.map(({ serverId }) => serverId);
+  const lines = lacking.map(
+    ({ serverId, location }) => `\`{id: ${serverId}, url: URL, location: ${location || 'LOCATION'}}\``,
+  );
+  const message =
+    `The logs use ${listed(serverIds)}, which the configuration lacks, so vlog-dr has no address to ask. ` +
+    `Add each server that still exists to \`logServers\`: ${lines.join(', ')}.`;
+  return [{ code: 'CONFIG_OUTDATED', serverIds, message }];
+};
 
 function nameOf(server: ObservedServer): string {
   return storeTraits(server).describe(server.serverId);
@@ -220,6 +230,7 @@ const wrongCluster = eachServer(({ server, state }) => {
 export const serverChecks: readonly Check<ClusterState>[] = [
   serverStale,
   serverUnadmitted,
+  serversUnconfigured,
   serverUnreachable,
   ensembleSplit,
   ensembleDegraded,
