@@ -160,6 +160,8 @@ function chooseNextStep(assessment: Assessment): string {
     );
   if (next === null && findings.some(({ code }) => code === 'SWITCHOVER_UNFINISHED'))
     return 'finish the switchover, with the configuration of the standby.';
+  const wrongStore = findWrongStore(findings);
+  if (wrongStore !== undefined && verdict === 'unreachable') return adviseRemedy([wrongStore]);
   if (verdict === 'unreachable' && next?.command.verb === 'assess')
     return (
       `ask the standby whether ${cluster.name} has stopped: \`${next.command}\`. ` +

@@ -87,12 +87,13 @@ export function describeStore({ kind, endpoints }: StoreLocation): string {
  * of the nodes at this cluster's addresses.
  *
  * If these nodes have joined that cluster themselves, the problem is theirs, and not the store's. If no node runs, a
- * store with the configured name may be this cluster's after a restore, so that is not reported either.
+ * store with the configured name may be this cluster's after a restore, so that is reported only if the name is not enough.
  */
 export function findOtherOwner(
   stored: NodesConfiguration | undefined,
   cached: readonly NodesConfiguration[],
   configured: { readonly name: string; readonly fingerprint?: bigint | undefined },
+  isNameEnough = true,
 ): NodesConfiguration | undefined {
   if (stored === undefined || stored.fingerprint === configured.fingerprint) return undefined;
   if (cached.some(({ fingerprint }) => fingerprint === stored.fingerprint)) return undefined;
@@ -100,7 +101,8 @@ export function findOtherOwner(
   const isOwnRunning = cached.some(
     ({ fingerprint }) => fingerprint !== 0n && fingerprint === (configured.fingerprint ?? fingerprint),
   );
-  const isOther = stored.clusterName !== configured.name || (isOwnRunning && stored.fingerprint !== 0n);
+  const isDoubted = isOwnRunning || (!isNameEnough && Boolean(configured.fingerprint));
+  const isOther = stored.clusterName !== configured.name || (isDoubted && stored.fingerprint !== 0n);
   return isOther ? stored : undefined;
 }
 

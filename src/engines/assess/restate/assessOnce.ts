@@ -13,7 +13,7 @@ import { judgeAppends, listRunning } from '../../../core/restate/logs/workingCop
 import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { FIRST_GUESS, newestCopy } from '../../../core/restate/sets.ts';
-import { CHAINS, EPOCH_PREFIX, type Problem, SCHEMA } from '../../../core/restate/values.ts';
+import { CHAINS, EPOCH_PREFIX, NODES, type Problem, SCHEMA } from '../../../core/restate/values.ts';
 import { observeLostMajority } from '../../restate/archive/lostMajority.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { listDeployments } from '../../restate/format/services.ts';
@@ -89,10 +89,13 @@ export async function assessOnce(
   const logs = await assessLogs(cluster, observation, rebuilt, backup);
   const nodeInfo = await assessNodes(cluster, observation, rebuilt, settings);
   const copyInfo = await assessCopies(context, { observation, rebuilt, logs, settings });
+  const outdated = await outdatedIn(cluster, observation);
+  // No node can start from a store without a nodes configuration. If running nodes have one, the store is out of date.
+  const isUsable = store.state === 'serves' && (store.registers.has(NODES) || outdated !== undefined);
   const state = {
     metaStore: {
       kind: store.kind === 'builtin' ? 'restate' : store.kind,
-      health: store.state === 'serves' ? store.health.health : ('lost' as const),
+      health: isUsable ? store.health.health : ('lost' as const),
       members: store.health.members,
       problem: store.detail ?? null,
       registers: listVersions(store.registers),
@@ -137,7 +140,7 @@ export async function assessOnce(
     hasSubscriptions: subscriptions.length > 0,
     pausedTopics: [...new Set(subscriptions.flatMap((one) => (one.isPaused ? one.subscription.topic : [])))],
     ignoredRegisters: await findIgnoredRegisters(cluster, observation),
-    outdated: await outdatedIn(cluster, observation),
+    outdated,
     problems: [
       ...rebuilt.problems.map(({ message }) => message),
       ...observation.damaged,
@@ -182,7 +185,13 @@ export async function assessOnce(
 
 /** If no node has the chains, the logs are judged with the newest backup, as a rebuild would judge them. */
 async function observeForAssessment(context: RestateContext): Promise<RestateObservation> {
-  const extra = { backups: [], dataDirs: [], stated: { nodes: [] }, skipsRemoteDirectories: true };
+  const extra = {
+    backups: [],
+    dataDirs: [],
+    stated: { nodes: [] },
+    skipsRemoteDirectories: true,
+    distrustsName: true,
+  };
   const live = await observeRestate(context, { ...extra, useRepository: false, limitsLogletRequests: true });
   const { sets, stored } = live.evidence;
   if (context.backups === undefined || stored.size === 0 || sets.some(({ chains }) => chains)) return live;

@@ -47,6 +47,8 @@ export interface RestateExtra {
   readonly skipsRemoteDirectories?: boolean;
   /** Set by routine checks, which ask the log-servers only for loglets that no query has reported. */
   readonly limitsLogletRequests?: boolean;
+  /** Set by an assessment, which must not describe a cluster that is down by another one of the same name. */
+  readonly distrustsName?: boolean;
   /** How far the repository shows the logs to have reached. */
   readonly backedUpEnds?: readonly BackedUpEnd[] | undefined;
   /** Set if the plan builds the registers of an inspection, which give up no records. */
@@ -99,7 +101,7 @@ export async function observeRestate(
   const { cluster, processControl } = deps;
   const { registers } = cluster;
   const [nodes, read] = await Promise.all([cluster.observe(), observeStore(cluster, remains)]);
-  const owner = readOtherOwner(read.registers.get(NODES), nodes, deps);
+  const owner = readOtherOwner(read.registers.get(NODES), nodes, deps, extra.distrustsName);
   const other = owner && { owner, registers: read.registers };
   const ownStore = other ? { ...read, state: 'lost' as const, registers: new Map(), other } : read;
   const store = remains?.chosen?.contents

@@ -27,9 +27,11 @@ export function readOtherOwner(
   stored: RegisterValue | undefined,
   observed: readonly NodeEvidence[],
   expected: ExpectedOwner,
+  distrustsName = false,
 ): NodesConfiguration | undefined {
   const cached = observed.flatMap((node) => cachedNodes(node) ?? []);
-  return findOtherOwner(decodedOrUndefined(stored, decodeNodes), cached, expected);
+  const isNameEnough = !distrustsName || listAnswered(observed).length > 0;
+  return findOtherOwner(decodedOrUndefined(stored, decodeNodes), cached, expected, isNameEnough);
 }
 
 export function assertOwnStore(...[stored, observed, expected]: Parameters<typeof readOtherOwner>): void {

@@ -66,12 +66,14 @@ export class EtcdRegisterStore implements RegisterStore {
   get(key: string): Promise<RegisterValue | undefined> {
     return translated(`get ${key}`, async () => {
       const [value, version] = await this.#values(listEtcdKeys(key));
-      if (value === undefined && version === undefined) return undefined;
+      // Whoever deletes a register by hand tends to leave its version key behind.
+      if (value === undefined) return undefined;
       const number = versionIn(version);
-      if (value === undefined || number === undefined)
+      if (number === undefined)
         throw new PortError('corrupt', {
           subject: `etcd get ${key}`,
-          message: 'found a value without its version, or a version without its value',
+          message: 'found a value without its version',
+          hint: `Restate cannot read it either. Save the key \`${key}\` with etcdctl, delete it, and run the command again.`,
         });
       return { version: number, bytes: value };
     });
@@ -123,6 +125,8 @@ export class EtcdRegisterStore implements RegisterStore {
       const compare = part.map(([key]) => buildGuard(key, undefined));
       const puts = part.flatMap(([key, value]) => buildPuts(key, value));
       if (await this.#change('fill', compare, puts)) continue;
+      // This throws if a value without its version is in the way.
+      for (const [key] of part) await this.get(key);
       throw new PortError('unavailable', {
         subject: 'etcd fill',
         message: 'another process wrote to the store concurrently. The registers written so far remain',
@@ -199,10 +203,14 @@ export function listEtcdKeys(register: string): string[] {
 }
 
 function buildGuard(key: string, expected: number | undefined): Compare {
-  const name = encodeText(`${key}${VERSION_SUFFIX}`);
   return expected === undefined
-    ? { key: name, target: 'MOD', result: 'EQUAL', mod_revision: '0' }
-    : { key: name, target: 'VALUE', result: 'EQUAL', value: versionBytes(expected) };
+    ? { key: encodeText(key), target: 'MOD', result: 'EQUAL', mod_revision: '0' }
+    : {
+        key: encodeText(`${key}${VERSION_SUFFIX}`),
+        target: 'VALUE',
+        result: 'EQUAL',
+        value: versionBytes(expected),
+      };
 }
 
 function buildPuts(key: string, { version, bytes: value }: RegisterValue): Operation[] {

@@ -316,6 +316,22 @@ test('mentions a restore if the cluster that has taken the store has the same na
   expect(findings[0].message).toContain('set `cluster.fingerprint` to "8"');
 });
 
+test('does not advise starting the nodes while another cluster of the same name has their store', async () => {
+  const observe = async () =>
+    LOCATIONS.map(({ address }) => ({ address, answer: { kind: 'silent', detail: 'down' } }));
+  const assessment = await assessRestate(contextOf({ ...onEtcd(withNodes({ fingerprint: 8n })), observe }));
+  expect(assessment.findings[0]).toMatchObject({ code: 'METASTORE_TAKEN' });
+  expect(nextAfterAssess(assessment)).toContain('Stop the other cluster');
+});
+
+test('calls a store lost that has every register except the nodes configuration', async () => {
+  const stored = new Map([...registersOfThree()].filter(([key]) => key !== NODES));
+  for (const id of [0, 1]) stored.set(`pp_epoch_${id}`, { version: 1, bytes: new Uint8Array() });
+  const observe = () => observeWaiting(['log-server']);
+  const { metaStore, next } = await assessRestate(contextOf({ ...onEtcd(stored), observe }));
+  expect([metaStore.health, next?.command.verb]).toEqual(['lost', 'rebuild-metastore']);
+});
+
 describe('a node that the configuration lacks', () => {
   test('is reported with its line, unless the configuration lists no nodes or has given it up', async () => {
     const compare = async (nodes, lost?: number) =>

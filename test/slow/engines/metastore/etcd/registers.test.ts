@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { RegisterSet } from '../../../../../src/core/registerSet.ts';
 import { EtcdRegisterStore } from '../../../../../src/log/metastore/etcd/etcdRegisterStore.ts';
-import { Etcd } from '../../../../support/etcd.ts';
+import { base64, Etcd } from '../../../../support/etcd.ts';
 import { describeWith } from '../../../../support/programs.ts';
 
 /** More registers than fit in one transaction. */
@@ -41,6 +41,25 @@ describeWith('etcd', 'an etcd that holds the registers of Restate', () => {
     );
     await store.fill(new Map([...EPOCHS, ...large]));
     expect((await store.readAll()).size).toBe(EPOCHS.size + 2);
+  });
+
+  test('writes a register again whose value was deleted without its version', async () => {
+    const value = { version: 2, bytes: new Uint8Array([2]) };
+    await etcd.call('/v3/kv/deleterange', { key: base64('pp_epoch_0') });
+    expect(await store.get('pp_epoch_0')).toBeUndefined();
+    expect(await store.compareAndSet('pp_epoch_0', undefined, value)).toEqual({ outcome: 'installed' });
+    await etcd.call('/v3/kv/deleterange', { key: base64('pp_epoch_0') });
+    await store.fill(new Map([...(await store.readAll()), ['pp_epoch_0', value]]));
+    expect(await store.get('pp_epoch_0')).toEqual(value);
+  });
+
+  test('keeps a value whose version was deleted, and says how to continue', async () => {
+    const all = await store.readAll();
+    await etcd.call('/v3/kv/deleterange', { key: base64('pp_epoch_1::version') });
+    await expect(store.fill(all)).rejects.toMatchObject({ hint: expect.stringContaining('`pp_epoch_1`') });
+    await etcd.call('/v3/kv/deleterange', { key: base64('pp_epoch_1') });
+    await store.fill(all);
+    expect(await store.readAll()).toEqual(all);
   });
 
   test('reports that it is full until the NOSPACE alarm is disarmed', async () => {
