@@ -2,6 +2,7 @@ import { z } from 'zod';
 import type { EtcdConfig } from '../../../config/config.ts';
 import type { MemberConfig } from '../../../config/members.ts';
 import { name as nameSchema } from '../../../config/schema/values.ts';
+import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { attempt, isPortError, PortError } from '../../../core/errors.ts';
 import { translated } from '../../../log/metastore/etcd/failures.ts';
@@ -21,17 +22,26 @@ export interface EndpointReply {
   readonly term?: string;
 }
 
+interface MemberFacts {
+  readonly revision: string;
+  readonly isForced: boolean;
+}
+
 export async function readEtcdMembers(
   etcd: Etcd,
   requestTimeoutMs: number,
 ): Promise<MemberList<MemberConfig>> {
   const gateway = new EtcdGateway(etcdOptions({ ...etcd, prefix: '' }, { requestTimeoutMs }));
-  const ask = async (endpoint: string): Promise<EndpointReply & { readonly revision: string }> => {
+  const ask = async (endpoint: string): Promise<EndpointReply & MemberFacts> => {
     const status = await gateway.status(endpoint);
     const { header } = status;
-    const { members } = await gateway.ask(endpoint, MEMBERS, {});
+    const [{ members }, isForced] = await Promise.all([
+      gateway.ask(endpoint, MEMBERS, {}),
+      wasStartedByForce(gateway, endpoint),
+    ]);
     return {
       endpoint,
+      isForced,
       clusterId: header.cluster_id,
       memberId: header.member_id,
       members,
@@ -54,7 +64,19 @@ export async function readEtcdMembers(
   const list = toMemberList(etcd, replies);
   const own = all.filter(({ clusterId }) => clusterId === list.identity);
   const revisions = Object.fromEntries(own.map(({ endpoint, revision }) => [endpoint, revision]));
-  return { ...list, misdirected: misdirected.map(({ name }) => name), revisions };
+  const forced = own.filter(({ isForced }) => isForced).map(({ endpoint }) => endpoint);
+  return { ...list, misdirected: misdirected.map(({ name }) => name), forced, revisions };
+}
+
+const variablesSchema = z.object({ cmdline: z.array(z.string()) });
+
+/** etcd publishes its command line, but neither its environment nor its configuration file. A proxy may hide the page. */
+async function wasStartedByForce(gateway: EtcdGateway, endpoint: string): Promise<boolean> {
+  const { text } = await gateway.get(endpoint, '/debug/vars').catch(() => ({ text: '' }));
+  const flag = tryDecodeJson(variablesSchema, text)?.cmdline.findLast((word) =>
+    /^--?force-new-cluster\b/.test(word),
+  );
+  return flag !== undefined && !/=(false|f|0)$/i.test(flag);
 }
 
 /** A member that answers nowhere may just be down. */

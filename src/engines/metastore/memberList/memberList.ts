@@ -29,6 +29,8 @@ export interface MemberList<Member = object> {
   readonly unconfigured: readonly string[];
   /** etcd: the configured members that are running, but not at their `clientUrl`. */
   readonly misdirected?: readonly string[];
+  /** etcd: the client addresses of the members whose command line has `--force-new-cluster`. */
+  readonly forced?: readonly string[];
   readonly readdressed?: readonly Readdressed[];
   /** It differs between any two clusters that were set up separately. */
   readonly identity: string;

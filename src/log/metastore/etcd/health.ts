@@ -64,9 +64,10 @@ export async function checkHealth(
     const matches = listed.filter((one) => isAnswerOf(one, answer));
     const member = matches.find(({ clientURLs }) => clientURLs.includes(answer.endpoint)) ?? matches[0];
     const isStray = listed.length > 0 && member === undefined;
-    const learnerId = member?.isLearner ? BigInt(member.ID).toString(16) : undefined;
+    const hexId = member && BigInt(member.ID).toString(16);
+    const learnerId = member?.isLearner ? hexId : undefined;
     return {
-      id: member?.name || answer.endpoint || (learnerId ?? ''),
+      id: member?.name || answer.endpoint || (hexId ?? ''),
       ...rest,
       ...(isStray && { isMember: false }),
       ...(answer.state === 'unreachable' && member?.clientURLs.length && { hasJoined: true }),

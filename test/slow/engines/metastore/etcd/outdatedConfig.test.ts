@@ -52,6 +52,23 @@ describeWith(['etcd', 'etcdctl'], 'a configuration that is out of date', () => {
     expect(stdout).toContain("Copies of the MetaStore's data are kept in");
   });
 
+  test('is reported while a member runs with --force-new-cluster', async () => {
+    const [{ sandbox, configure, listMessages }, etcd] = await Promise.all([
+      start(),
+      Etcd.start({ members: 1 }),
+    ]);
+    onTestFinished(() => etcd.stop());
+    await sandbox.must(0, 'sandbox', 'kill', 'm1', 'm2', 'm3');
+    const members = [{ name: 'm1', clientUrl: etcd.endpointOf('m1'), peerUrl: etcd.peerOf('m1') }];
+    await configure({ kind: 'etcd', endpoints: etcd.endpoints, members });
+    await etcd.kill('m1');
+    await etcd.begin('m1', { flags: ['--force-new-cluster'] });
+    expect(await listMessages(3)).toEqual([expect.stringContaining('Remove that flag')]);
+    await etcd.kill('m1');
+    await etcd.begin('m1', { flags: ['--force-new-cluster=false'] });
+    expect(await listMessages(3)).toEqual([]);
+  });
+
   test('is reported until the MetaStore that it named before has stopped', async () => {
     const [{ sandbox, configure, listMessages }, etcd] = await Promise.all([
       start(),
