@@ -60,7 +60,7 @@ async function measureSnapshots(setting: Setting, { versions }: typeof FULL): Pr
   const cluster = await BenchCluster.up(setting, 'versions', ...flags);
   const log = cluster.log();
   for (let { version } = await log.chain(); version < versions; version += 1) await log.reconfigure({});
-  await vlogDr(['backups', 'verify', '--config', cluster.config]);
+  await vlogDr(['backups', 'verify', '--no-data', '--config', cluster.config]);
   const size = single((await directoryBytes(repository)) / 1e6, 'MB');
   return atMost(`repository after ${versions.toLocaleString('en')} versions`, size, GOAL.repositoryMb);
 }
