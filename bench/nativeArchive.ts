@@ -166,7 +166,8 @@ async function appendAtRate(cluster: BenchCluster, count: number, { rate, loadMs
 async function readBatches(cluster: BenchCluster, trace: Trace) {
   const { repository } = requireArchive(cluster.connection.cluster);
   const written = trace.flatMap(({ at, method, path }) => {
-    const key = /clusters\/.*\.batch/.exec(path)?.[0];
+    // The batches of incomplete moments are in another folder, and hold no entries.
+    const key = /clusters\/[^/]+\/batches\/.*\.batch/.exec(path)?.[0];
     return method === 'PUT' && key !== undefined ? { key, at } : [];
   });
   return await TaskPool.each(written, 8, async ({ key, at }) => {
