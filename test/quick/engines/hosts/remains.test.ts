@@ -314,7 +314,7 @@ describe('the voters at the last backup', () => {
     const made = await plan([forced, damaged, {}], { record: recordOf(ALL) });
     expect(made.consents).toEqual(['m2']);
     expect(adviseKeepingData(made, [], new NextCommand('force-new-cluster', []))).toContain(
-      'stop all members',
+      'make the data of m2 readable',
     );
     expect(await plan([forced, damaged, {}], { record: recordOf(['m1']) })).toMatchObject({ consents: [] });
   });
