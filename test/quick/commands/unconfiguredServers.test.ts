@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { nextAfterAssess } from '../../../src/commands/assess/text.ts';
 import { adviseBringingBack } from '../../../src/commands/rebuild-metastore/native/advice.ts';
+import { refuseUnlessApplicable } from '../../../src/commands/rebuild-metastore/native/refusals.ts';
 import { rebuildText } from '../../../src/commands/rebuild-metastore/native/text.ts';
 import { planSeal, sealKind } from '../../../src/commands/seal/native/plan.ts';
 import { sealText } from '../../../src/commands/seal/native/text.ts';
@@ -40,6 +41,9 @@ test('assess gives the lines for LogServers that the file lacks, before any reco
 test('a rebuild advises adding them, and does not call them unreachable', async () => {
   const plan = await planned(await openWithOldFile(), { into: new MemoryMetaStore() });
   expect(rebuildText(plan)).toContain('s4, s5, s6 not in the configuration');
+  expect(() => refuseUnlessApplicable(plan)).toThrow(
+    expect.objectContaining({ hint: expect.stringMatching(/^Add s4, s5 and s6 to the configuration/) }),
+  );
   expect(adviseBringingBack(plan, typed)).toMatch(/^add s4, s5 and s6 to `logServers`/);
 });
 

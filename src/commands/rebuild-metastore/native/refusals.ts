@@ -36,7 +36,10 @@ export function refuseUnlessApplicable(plan: RebuildPlan): void {
     : needs.length > 0
       ? `or accept the risk with ${flagsText(needs)}`
       : 'and plan again';
-  const lacking = plan.servers.filter(({ isUnconfigured }) => isUnconfigured).map(({ id }) => id);
+  const settling = new Set(refused.flatMap(({ wouldSettle }) => wouldSettle.flat()));
+  const lacking = plan.servers.flatMap(({ id, isUnconfigured }) =>
+    isUnconfigured && settling.has(id) ? id : [],
+  );
   const remedy =
     lacking.length > 0
       ? `Add ${listed(lacking)} to the configuration, and bring back any other server that can resolve this`

@@ -73,7 +73,7 @@ export class EtcdRegisterStore implements RegisterStore {
         throw new PortError('corrupt', {
           subject: `etcd get ${key}`,
           message: 'found a value without its version',
-          hint: `Restate cannot read it either. Save the key \`${key}\` with etcdctl, delete it, and run the command again.`,
+          hint: `Save the key \`${key}\` with etcdctl, delete it, and run the command again.`,
         });
       return { version: number, bytes: value };
     });
