@@ -66,7 +66,7 @@ export class EtcdRegisterStore implements RegisterStore {
   get(key: string): Promise<RegisterValue | undefined> {
     return translated(`get ${key}`, async () => {
       const [value, version] = await this.#values(listEtcdKeys(key));
-      // Whoever deletes a register by hand tends to leave its version key behind.
+      // An operator who deletes a register by hand may leave its version key behind.
       if (value === undefined) return undefined;
       const number = versionIn(version);
       if (number === undefined)
