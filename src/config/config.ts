@@ -104,7 +104,7 @@ export type ZooKeeperMetaStoreConfig = Omit<ZooKeeperConfigInput, 'processContro
 export type RepositoryConfig = RepositoryConfigInput & {
   /** Whether a chain version must be in the repository before its loglet takes appends. */
   readonly mode: 'required' | 'best-effort' | 'off';
-  /** The address in the file, if a flag or a variable has replaced it with another. */
+  /** The address in the file or `no repository`, if a flag or a variable has named another. */
   readonly urlInFile?: string;
 };
 

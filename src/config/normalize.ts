@@ -247,7 +247,7 @@ function resolveRepository(
   if (url === undefined) return {};
   const keys = own?.keys && { ...own.keys, ...pathsIn(own.keys, ['file', 'identity'], resolveFromFile) };
   const paths = own && pathsIn(own, ['caFile'], resolveFromFile);
-  const replaced = own !== undefined && own.url !== url && { urlInFile: own.url };
+  const replaced = own?.url !== url && { urlInFile: own?.url ?? 'no repository' };
   return { repository: { mode: 'best-effort', ...own, ...paths, ...(keys && { keys }), url, ...replaced } };
 }
 

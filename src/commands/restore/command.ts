@@ -11,6 +11,7 @@ import type { App } from '../shared/app.ts';
 import { withChosenHistory } from '../shared/selectHistory.ts';
 import { chooseJob } from './job.ts';
 import { assertLastLost, observeAndPlan, restoreKind } from './native/log/plan.ts';
+import { assertNotReadElsewhere } from './native/log/remainingLoss.ts';
 import { observePast } from './native/past/observe.ts';
 import { planRestoreAs, restoreAsKind } from './native/past/plan.ts';
 import { observeAndPlanPoint } from './native/point/observe.ts';
@@ -29,6 +30,9 @@ export const restoreCommand: Command<App, 'restore'> = async (app, [name], optio
         parseLogId(job.name),
         acceptLoss,
       );
+      const { urlInFile } = job.connection.config.repository ?? {};
+      if (urlInFile !== undefined && plan.decision === 'nothing to do')
+        await assertNotReadElsewhere(cluster, plan.logId, urlInFile);
       const assertFeasible = () => assertLastLost(cluster, plan);
       return await finishPlan(app, job.connection, { plan, kind: restoreKind, assertFeasible }, options);
     }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { observeAndPlan, restoreKind } from '../../../../src/commands/restore/native/log/plan.ts';
+import { assertNotReadElsewhere } from '../../../../src/commands/restore/native/log/remainingLoss.ts';
 import { lastSegment } from '../../../../src/core/native/chain.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { LOG, texts } from '../../../support/cluster.ts';
@@ -44,6 +45,14 @@ test('a restore from another repository than the clients read is not OK before t
   const { exit, text, next } = await restoreKind.apply(await plan(), run);
   expect([exit, String(next)]).toEqual([3, 'vlog-dr repair']);
   expect(text).toContain('Clients that use s3://own');
+});
+
+test('a repeated restore from another repository does not call the log readable', async () => {
+  const { ops, middle, lose, plan, apply } = await backedUp();
+  await expect(assertNotReadElsewhere(ops, LOG, 's3://own')).resolves.toBeUndefined();
+  await lose(middle);
+  await apply(await plan());
+  await expect(assertNotReadElsewhere(ops, LOG, 's3://own')).rejects.toThrow('Clients that use s3://own');
 });
 
 test('a restore finds damage that no client has read yet', async () => {

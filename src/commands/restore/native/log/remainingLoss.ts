@@ -1,4 +1,5 @@
 import { type NextCommand, nextCommand } from '../../../../core/commandLine.ts';
+import { refusal } from '../../../../core/errors.ts';
 import type { Finding, FindingCode } from '../../../../core/findings/finding.ts';
 import {
   type ClusterState,
@@ -10,9 +11,10 @@ import { barred, runChecks } from '../../../../core/findings/native/findings.ts'
 import type { LogId } from '../../../../core/ids.ts';
 import { lastSegment } from '../../../../core/native/chain.ts';
 import { listOf, ranges } from '../../../../core/text.ts';
-import type { Cluster } from '../../../../engines/native/cluster.ts';
+import { type Cluster, requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
 import { verifyLog } from '../../../../engines/native/verify/verifyLog.ts';
+import { shortRanges } from '../../../../plans/recap.ts';
 
 /** Finds the entries of a log that a client still cannot read, whatever a `restore LOG` has put back. */
 
@@ -50,6 +52,25 @@ export async function readWholeLog(cluster: Cluster, log: LogState, state: Clust
   return problems.flatMap(({ kind, message }) =>
     kind === 'lost' || kind === 'unreachable' || kind === 'different' ? message : [],
   );
+}
+
+/** Throws if clients read a part of the log from their own repository, which this command has not examined. */
+export async function assertNotReadElsewhere(
+  cluster: Cluster,
+  logId: LogId,
+  repositoryInFile: string,
+): Promise<void> {
+  const { segments, trimPoint } = await requireRegister(cluster, logId);
+  const spans = segments
+    .flatMap(({ archive, copies = [] }) => (copies.length === 0 ? (archive?.spans ?? []) : []))
+    .filter(({ to }) => to > trimPoint);
+  if (spans.length > 0)
+    throw refusal('E_NOT_RESTORABLE', {
+      message:
+        `Positions ${shortRanges(spans)} of log ${logId} are restored already, but no LogServer has them. ` +
+        `Clients that use ${repositoryInFile} may be unable to read them.`,
+      hint: 'Run `vlog-dr repair --apply`, which copies them to the LogServers.',
+    });
 }
 
 /** Returns `undefined` if the log has all its entries now. */
