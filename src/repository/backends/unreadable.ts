@@ -1,4 +1,4 @@
-import { attempt, ignorePortError, isPortError, PortError } from '../../core/errors.ts';
+import { attempt, ignorePortError, isPortError, messageOf, PortError } from '../../core/errors.ts';
 import { NOT_SENT } from '../../system/network.ts';
 import type { ByteRange } from '../repository.ts';
 import type { StoreFailure } from './bucketFailures.ts';
@@ -70,7 +70,12 @@ function withProvenEnd<T>(
     };
     const result = await read({ ...one, sizeLimit: findSizeLimit(key), onDownloaded });
     if (received === undefined || received === length) return result;
-    const size = stated ?? (await findListedSize(store, key, one));
+    const size =
+      stated ??
+      (await findListedSize(store, key, one).catch((error: unknown) => {
+        // A listing that fails says nothing about the object.
+        throw new CutOff(`no listing confirms the object's size (${messageOf(error)})`);
+      }));
     const expected = size === undefined ? longest : Math.min(length, Math.max(0, size - from));
     if (received === expected) return result;
     longest = Math.max(longest ?? 0, received);

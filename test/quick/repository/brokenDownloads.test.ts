@@ -48,7 +48,14 @@ function send(response: ServerResponse, framing: Framing, body: string, sent = b
 async function open(
   scheme: Scheme,
   framing: Framing,
-  cuts: { get?: number[]; list?: number[]; only?: string; isReframed?: boolean; statesSize?: boolean } = {},
+  cuts: {
+    get?: number[];
+    list?: number[];
+    only?: string;
+    onlyQuery?: string;
+    isReframed?: boolean;
+    statesSize?: boolean;
+  } = {},
   names = ['data/a', 'data/b'],
 ) {
   const requests: string[] = [];
@@ -57,7 +64,7 @@ async function open(
     const [, from = 0, last = Infinity] = /(\d+)-(\d+)/.exec(headers.range ?? '') ?? [];
     const body = kind === 'get' ? CONTENT.slice(Number(from), Number(last) + 1) : toListing(scheme, names);
     requests.push(kind);
-    const isSpared = cuts.only !== undefined && !url.split('?')[0].endsWith(cuts.only);
+    const isSpared = !url.split('?')[0].endsWith(cuts.only ?? '') || !url.includes(cuts.onlyQuery ?? '');
     const sent = isSpared ? undefined : cuts[kind]?.shift();
     if (cuts.statesSize && scheme === 'gs') response.setHeader('x-goog-stored-content-length', 10);
     else if (cuts.statesSize && headers[scheme === 's3' ? 'range' : 'x-ms-range'])
@@ -124,6 +131,24 @@ describe.each([
     expect([await get(), requests]).toEqual([CONTENT, ['get']]);
   });
 });
+
+test.each([
+  ['s3', 'length'],
+  ['s3', 'chunks'],
+  ['az', 'length'],
+] as const)('%s repeats an emptied listing that is framed by %s', async (scheme, framing) => {
+  const { repository } = await open(scheme, framing, { list: [0], isReframed: true });
+  expect(await toArray(repository.list('data/'))).toEqual(['data/a', 'data/b']);
+});
+
+test('an object whose size no listing confirms is unavailable, and not damaged', async () => {
+  const { get } = await open('s3', 'length', {
+    list: Array(100).fill(9),
+    onlyQuery: 'data%2Fa',
+    isReframed: true,
+  });
+  await expect(get()).rejects.toMatchObject({ failure: 'unavailable' });
+}, 60_000);
 
 test('an object that a gateway always shortens is unavailable, and not damaged', async () => {
   const cuts = { get: Array(100).fill(7), only: 'a', isReframed: true, statesSize: true };

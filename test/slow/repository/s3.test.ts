@@ -181,7 +181,8 @@ describe('an S3 server that misbehaves', () => {
       const key = request.url?.split('?')[0] ?? '';
       if (request.method === 'GET') {
         const object = objects.get(key);
-        response.writeHead(object === undefined ? 404 : 200).end(object);
+        if (object === undefined) response.writeHead(404).end();
+        else sendObject(response, object);
         return;
       }
       const isTaken = objects.has(key);
@@ -221,7 +222,7 @@ describe('an S3 server that misbehaves', () => {
       requests += 1;
       response.setHeader('date', serverTime.toUTCString());
       if (requests === 1) refusing(403, 'RequestTimeTooSkewed')(request, response);
-      else response.end('there');
+      else sendObject(response, 'there');
     });
     expect(await repository.get('k')).toEqual(bytes('there'));
   });
@@ -318,7 +319,7 @@ describe('an S3 server that misbehaves', () => {
     let isSlow = false;
     const slow = await repositoryAt((_, response) => {
       if (isSlow) timeOuts.runOut();
-      response.end('there');
+      sendObject(response, 'there');
     }, patience);
     await slow.get('k');
     isSlow = true;
@@ -371,3 +372,7 @@ describe('an S3 server that misbehaves', () => {
     expect(error?.message).not.toContain('secret@');
   });
 });
+
+function sendObject(response, body: Buffer | string): void {
+  response.writeHead(206, { 'content-range': `bytes 0-${body.length - 1}/${body.length}` }).end(body);
+}

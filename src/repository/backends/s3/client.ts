@@ -2,6 +2,8 @@ import { Readable } from 'node:stream';
 import {
   type $Command,
   GetObjectCommand,
+  ListObjectsV2Command,
+  ListObjectVersionsCommand,
   S3Client,
   type S3ClientConfig,
   type S3ClientResolvedConfig,
@@ -131,10 +133,18 @@ export function createSender(client: S3Client): Sender {
         attempt.progress();
         const response = result.response as RawResponse;
         const isObject = command instanceof GetObjectCommand && response.statusCode < 300;
+        const isListing =
+          command instanceof ListObjectsV2Command || command instanceof ListObjectVersionsCommand;
         response.body = Readable.from(
           isObject
             ? await readChunks(response.body, attempt, () => response.headers)
-            : [await readXml(request.method, response, attempt)],
+            : [
+                await readXml(
+                  response,
+                  attempt,
+                  isListing || (request.method === 'GET' && isUnframed(response.headers)),
+                ),
+              ],
         );
         assertFromStore(response);
         return result;
@@ -153,11 +163,10 @@ interface RawResponse {
 }
 
 /** The SDK rejects XML that was cut off, but it would take an empty body for an empty listing. */
-async function readXml(method: string, response: RawResponse, attempt: Attempt): Promise<Buffer> {
+async function readXml(response: RawResponse, attempt: Attempt, needsBody: boolean): Promise<Buffer> {
   const xml = await readXmlReply(response.body, attempt);
-  const isExpected = method === 'GET' && response.statusCode === 200;
-  if (isExpected && isUnframed(response.headers) && !/<[^?]/.test(xml.toString('latin1', 0, 1024)))
-    throw new Error('the connection closed before the body of the reply');
+  if (needsBody && response.statusCode === 200 && !/<[^?]/.test(xml.toString('latin1', 0, 1024)))
+    throw new Error('the reply ended before its body');
   return xml;
 }
 
