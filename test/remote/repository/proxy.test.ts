@@ -29,7 +29,9 @@ function recordInto(seen: string[]): RequestListener {
   return async (request, response) => {
     await buffer(request);
     seen.push(request.url ?? '');
-    response.writeHead(request.headers['x-ms-blob-type'] ? 201 : 200).end();
+    response
+      .writeHead(request.headers['x-ms-blob-type'] ? 201 : 200, { 'x-goog-stored-content-length': 0 })
+      .end();
   };
 }
 
