@@ -76,7 +76,7 @@ export const logletSealSchema = z.strictObject({
     z.strictObject({
       id: serverIdSchema,
       state: z.enum(['open', 'sealed', 'silent', 'without a copy']),
-      /** Set if the server is silent because the configuration has no address for it. */
+      /** Set if the server was not asked, because the configuration has no address for it. */
       isUnconfigured: z.literal(true).exactOptional(),
       localTail: positionSchema.exactOptional(),
       /** For a sealed copy, its tail before any repair. */

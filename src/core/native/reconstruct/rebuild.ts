@@ -160,7 +160,7 @@ export const rebuildSchema = z.strictObject({
       storeId: storeIdSchema.exactOptional(),
       generation: generationSchema.exactOptional(),
       detail: z.string().exactOptional(),
-      /** Set if the server is silent because the configuration has no address for it. */
+      /** Set if the server was not asked, because the configuration has no address for it. */
       isUnconfigured: z.literal(true).exactOptional(),
     }),
   ),

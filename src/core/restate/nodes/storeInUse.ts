@@ -87,7 +87,7 @@ export function describeStore({ kind, endpoints }: StoreLocation): string {
  * of the nodes at this cluster's addresses.
  *
  * If these nodes have joined that cluster themselves, the problem is theirs, and not the store's. If no node runs, a
- * store with the configured name may be this cluster's after a restore, so that is reported only if the name is not enough.
+ * store with the configured name may be this cluster's after a restore, so it is reported only if `isNameEnough` is false.
  */
 export function findOtherOwner(
   stored: NodesConfiguration | undefined,
