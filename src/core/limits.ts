@@ -54,7 +54,7 @@ export const INPUT_LIMITS = {
   replyBytes: 288 * MIB,
   /** The replies to a batch of MetaStore calls hold up to 500 chains. Larger ones are read one at a time. */
   batchReplyBytes: 32 * MIB,
-  /** A reply of Kubernetes, or the reply to an upload to Google Cloud Storage. */
+  /** A reply of Kubernetes, or the reply to an upload or a listing of Google Cloud Storage. */
   serviceReplyBytes: 32 * MIB,
   /** A token has a few kilobytes. */
   credentialReplyBytes: 1 * MIB,

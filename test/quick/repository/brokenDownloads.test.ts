@@ -135,6 +135,8 @@ describe.each([
 test.each([
   ['s3', 'length'],
   ['s3', 'chunks'],
+  ['gs', 'length'],
+  ['gs', 'chunks'],
   ['az', 'length'],
 ] as const)('%s repeats an emptied listing that is framed by %s', async (scheme, framing) => {
   const { repository } = await open(scheme, framing, { list: [0], isReframed: true });

@@ -87,6 +87,18 @@ describe.each(['s3', 'az'] as const)('%s', (scheme) => {
   });
 });
 
+test('gs: refuses an oversized listing', async () => {
+  const repository = await open('gs', answerTooMuch(200));
+  await expect(toArray(repository.list(''))).rejects.toMatchObject({
+    detail: 'the reply is larger than 32 MiB',
+  });
+});
+
+test('gs: does not take a web page for an empty listing', async () => {
+  const repository = await open('gs', (_, response) => void response.end('<html>Log in</html>'));
+  await expect(toArray(repository.list(''))).rejects.toMatchObject({ failure: 'unavailable' });
+});
+
 test.each(['s3', 'az', 'gs'] as const)('%s: refuses a padded object at its first byte', async (scheme) => {
   const headers = { etag: '"1"', 'content-length': 3 * MIB };
   const repository = await open(scheme, (_, response) => void response.writeHead(200, headers).write(' '));

@@ -81,7 +81,7 @@ export function limitsPage(): string {
         `${size(limit.xmlReplyBytes)}, with at most ${count(limit.xmlNodes)} XML elements and attributes. This does not apply to the download of an object.`,
       ],
       [
-        'A reply of Kubernetes, or the reply to an upload to Google Cloud Storage',
+        'A reply of Kubernetes, or the reply to an upload or a listing of Google Cloud Storage',
         `${size(limit.serviceReplyBytes)}. This does not apply to the streams of a pod.`,
       ],
       ['A reply of a service that issues cloud credentials', size(limit.credentialReplyBytes)],
@@ -90,7 +90,7 @@ export function limitsPage(): string {
       ["A message of Restate's gRPC services", size(limit.messageBytes)],
       ["The output of a hook, or of a command on a server's host", size(limit.programOutputBytes)],
     ]),
-    "Some replies that the libraries of AWS and Google read have no limit: the listings, metadata and errors of Google Cloud Storage, and the credentials that come from the metadata service of a host or a container, from an AWS profile with `web_identity_token_file`, or from Google's token exchange or impersonation.",
+    "Some replies that the libraries of AWS and Google read have no limit: the metadata and errors of Google Cloud Storage, and the credentials that come from the metadata service of a host or a container, from an AWS profile with `web_identity_token_file`, or from Google's token exchange or impersonation.",
     ...section('Formats', [
       [
         'YAML',

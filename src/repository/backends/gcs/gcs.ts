@@ -1,4 +1,6 @@
 import { type Bucket, type LifecycleRule, Storage } from '@google-cloud/storage';
+import { z } from 'zod';
+import { tryDecodeJson } from '../../../core/codec/chain.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { messageOf, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
@@ -23,6 +25,7 @@ import { missingCredentials, selectEnvironment } from '../credentials.ts';
 import type { ListRequest, Page } from '../listing.ts';
 import { type Attempt, type ReplyHeaders, readChunks } from '../progress.ts';
 import { convertGcsRule } from './lifecycle.ts';
+import { requestGcs } from './request.ts';
 import { LIMIT_TOKEN_REPLIES } from './tokens.ts';
 import { uploadToGcs } from './upload.ts';
 
@@ -64,6 +67,11 @@ function exemptFromProxy(endpoint: string): void {
 }
 
 const MAX_SOURCES = 32;
+
+const pageSchema = z.object({
+  items: z.array(z.object({ name: z.string(), size: z.coerce.number().optional() })).default([]),
+  nextPageToken: z.string().optional(),
+});
 
 class GcsClient implements BucketClient {
   /** The SDK reads its key file only once, so a renewed file gets a new client. */
@@ -157,22 +165,27 @@ class GcsClient implements BucketClient {
   }
 
   list({ prefix, after, size, send }: ListRequest): AsyncIterable<Page> {
-    return followTokens(async (pageToken, index) => {
-      const [files, query] = await send((attempt) =>
-        this.#bucket(attempt).getFiles({
-          prefix,
-          autoPaginate: false,
-          fields: 'items(name,size),nextPageToken',
-          ...omitUndefined({ pageToken, startOffset: after, maxResults: size(index) }),
-        }),
-      );
-      const names = files.map(({ name }) => name);
-      // With `fields`, the SDK returns the service's own JSON.
-      const sizes = (files as { size?: string }[]).map((file) =>
-        file.size === undefined ? undefined : Number(file.size),
-      );
-      return { names, sizes, last: names.at(-1), next: (query as { pageToken?: string } | null)?.pageToken };
-    });
+    return followTokens((pageToken, index) =>
+      send((attempt) =>
+        this.#readPage({ prefix, pageToken, startOffset: after, maxResults: size(index) }, attempt),
+      ),
+    );
+  }
+
+  /** The SDK would read a reply of any size, and would take one that is not JSON for an empty listing. */
+  async #readPage(query: Record<string, string | number | undefined>, { signal }: Attempt): Promise<Page> {
+    const storage = this.#storage();
+    const given = Object.entries(omitUndefined({ ...query, fields: 'items(name,size),nextPageToken' }));
+    const search = given.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`).join('&');
+    const url = `${storage.baseUrl}/b/${this.#bucketName}/o?${search}`;
+    const request = { method: 'GET', signal } as const;
+    const page = tryDecodeJson(
+      pageSchema,
+      await requestGcs(storage, { url, isAnonymous: this.#isAnonymous, request }),
+    );
+    if (page === undefined) throw new Error('the reply is not a listing');
+    const names = page.items.map(({ name }) => name);
+    return { names, sizes: page.items.map(({ size }) => size), last: names.at(-1), next: page.nextPageToken };
   }
 
   async remove(name: string, attempt: Attempt): Promise<void> {
@@ -224,8 +237,7 @@ class GcsClient implements BucketClient {
     } catch (error) {
       const { status, message } = this.describe(error);
       if (status !== 404) throw error;
-      if (!message.includes('No such object'))
-        await this.#bucket(attempt).getFiles({ prefix: name, autoPaginate: false, maxResults: 1 });
+      if (!message.includes('No such object')) await this.#readPage({ prefix: name, maxResults: 1 }, attempt);
       return undefined;
     }
   }

@@ -1,12 +1,8 @@
 import { createHash, randomUUID } from 'node:crypto';
-import type { Readable } from 'node:stream';
 import type { Storage } from '@google-cloud/storage';
-import { request as send } from 'undici';
-import { parseJson } from '../../../core/codec/json.ts';
 import { sumBy } from '../../../core/compare.ts';
-import { readServiceReply } from '../../../system/input.ts';
-import { withOutsideDispatcher } from '../../../system/proxyDispatcher.ts';
 import { type Attempt, streamUpload } from '../progress.ts';
+import { requestGcs } from './request.ts';
 
 export interface GcsUpload {
   readonly bucket: string;
@@ -18,7 +14,7 @@ export interface GcsUpload {
 }
 
 /**
- * Uploads an object with one multipart request, and throws errors in the form of the SDK's. The SDK's own
+ * Uploads an object with one multipart request. The SDK's own
  * upload cannot be aborted, and has only a total time limit, which a slow link exceeds.
  */
 export async function uploadToGcs(storage: Storage, upload: GcsUpload, attempt: Attempt): Promise<void> {
@@ -46,32 +42,5 @@ export async function uploadToGcs(storage: Storage, upload: GcsUpload, attempt: 
     body: streamUpload(pieces, attempt),
     signal: attempt.signal,
   } as const;
-  if (isAnonymous)
-    return await withOutsideDispatcher(url, async (dispatcher) => {
-      const { statusCode, body } = await send(url, { ...request, dispatcher });
-      await assertStored(statusCode, body);
-    });
-  const { status, data } = await storage.authClient.request<Readable>({
-    ...request,
-    url,
-    responseType: 'stream',
-    validateStatus: () => true,
-  });
-  await assertStored(status, data);
-}
-
-async function assertStored(status: number, reply: Readable): Promise<void> {
-  const body = (await readServiceReply(reply)).toString();
-  if (status >= 200 && status < 300) return;
-  const { message = body, errors } = parseError(body);
-  throw Object.assign(new Error(message), { code: status, errors });
-}
-
-/** A proxy may answer with text instead of the API's JSON. */
-function parseError(body: string): { readonly message?: string; readonly errors?: unknown } {
-  try {
-    return (parseJson(body) as { error?: object }).error ?? {};
-  } catch {
-    return {};
-  }
+  await requestGcs(storage, { url, isAnonymous, request });
 }
