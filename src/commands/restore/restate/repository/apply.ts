@@ -55,7 +55,7 @@ export function restoreSteps(plan: Draft<RestoreClusterPlan>): Procedure<Restori
   const addresses = nodes.map(({ address }) => address);
   const started = nodes.flatMap(({ start }) => start ?? []);
   const loading = 'Load the data, and start the partitions, which call the deployments.';
-  const snapshotting = `Add snapshots to ${destination}, as its newest ones. None is deleted.`;
+  const snapshotting = `Add snapshots to ${destination}, as its newest ones. None is deleted, but the old cluster cannot use that location afterwards.`;
   const backingUp = 'Link the new cluster to the earlier backups, and back it up.';
   return {
     steps: [
