@@ -171,6 +171,8 @@ export interface SurvivorCopy {
   readonly voters?: readonly Voter[];
   /** etcd only, and only if it has keys of other applications. */
   readonly writes?: WriteHistory;
+  /** etcd only: at most this many of its last writes may never have been committed. */
+  readonly unconfirmed?: number | undefined;
   /** A checksum for each of those keys. Absent if they cannot be distinguished from the registers. */
   readonly checksums?: ReadonlyMap<string, number>;
   /** etcd only: the revision of the last write to each of those keys. */

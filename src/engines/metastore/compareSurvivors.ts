@@ -35,6 +35,14 @@ function hasDeleted({ modifiedAt, writes }: SurvivorCopy, kept: SurvivorCopy): b
   );
 }
 
+/** Orders copies by their progress, the most advanced first. A deposed leader may hold many writes that nobody accepted. */
+export function byProgress(a: SurvivorCopy, b: SurvivorCopy): number {
+  const isForked = a.writes !== undefined && b.writes !== undefined && haveDiverged(a.writes, b.writes);
+  const reached = ({ revision = '0', unconfirmed = 0 }: SurvivorCopy): bigint =>
+    BigInt(revision) - BigInt(isForked ? unconfirmed : 0);
+  return ascending(reached(b), reached(a));
+}
+
 /** Whether the histories have different writes at one revision. */
 export function haveDiverged(a: WriteHistory, b: WriteHistory): boolean {
   let inB = 0;

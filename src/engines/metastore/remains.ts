@@ -1,4 +1,3 @@
-import { ascending } from '../../core/compare.ts';
 import { refusal } from '../../core/errors.ts';
 import { assertNotAbandoned, type StoppedMember } from './abandonedData.ts';
 import type { UnreadData } from './admin.ts';
@@ -10,7 +9,7 @@ import {
   type SurvivorCopy,
   type SurvivorSource,
 } from './admin.ts';
-import { describeDifferences, hasOwnWrites } from './compareSurvivors.ts';
+import { byProgress, describeDifferences, hasOwnWrites } from './compareSurvivors.ts';
 import { hasLostOnlyRegisters } from './deletedRegisters.ts';
 import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
@@ -289,7 +288,7 @@ class Inventory<Registers, Contents extends SurvivorCopy> {
     return usable.sort(
       (a, b) =>
         rules.compare(a.contents, b.contents) ||
-        ascending(BigInt(b.contents.revision ?? 0), BigInt(a.contents.revision ?? 0)) ||
+        byProgress(a.contents, b.contents) ||
         // An unfinished run may have left a copy of the same data.
         this.#listOwners(b.survivor).length - this.#listOwners(a.survivor).length ||
         // A bare database file has no checksum, and does not show the keys of etcd's v2 API.

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { DrError, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
+import { VERSION_SUFFIX } from '../../../log/metastore/etcd/etcdRegisterStore.ts';
 import { throwIfUnparsed } from '../../../log/metastore/etcd/unparsedReply.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type {
@@ -86,7 +87,8 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
     this.members = options.members;
-    this.#options = { ...options, chooseEtcd: (version) => this.#chooseEtcd(version) };
+    const registerMark = engine.prefix === undefined ? VERSION_SUFFIX : `${engine.prefix}/`;
+    this.#options = { ...options, registerMark, chooseEtcd: (version) => this.#chooseEtcd(version) };
     this.#engine = engine;
     this.#work = new WorkDir(options);
     this.#calls = new EtcdCalls((endpoint) => options.openGateway(endpoint));

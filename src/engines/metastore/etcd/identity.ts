@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { crc32c } from '@node-rs/crc32';
+import { encodeInteger } from './protobuf.ts';
 
 /** The two parts of etcd's internal formats that a recovery depends on. */
 
@@ -15,7 +16,7 @@ export function computeClusterId(peerUrls: readonly string[], token: string): st
 
 export const FIRST_WAL_FILE = '0000000000000000-0000000000000000.wal';
 
-const RECORD = { metadata: 1n, checksum: 4n, snapshot: 5n } as const;
+export const RECORD = { metadata: 1n, entry: 2n, state: 3n, checksum: 4n, snapshot: 5n } as const;
 
 /**
  * Returns the write-ahead log of a member that has joined a cluster and received nothing yet. It holds only
@@ -25,8 +26,8 @@ const RECORD = { metadata: 1n, checksum: 4n, snapshot: 5n } as const;
  * finds a log ignores all its `--initial-*` settings, so with this file it joins whatever its service says.
  */
 export function encodeJoiningLog(memberId: string, clusterId: string): Buffer {
-  const metadata = Buffer.concat([field(1, BigInt(memberId)), field(2, BigInt(clusterId))]);
-  const emptySnapshot = Buffer.concat([field(1, 0n), field(2, 0n)]);
+  const metadata = Buffer.concat([encodeInteger(1, BigInt(memberId)), encodeInteger(2, BigInt(clusterId))]);
+  const emptySnapshot = Buffer.concat([encodeInteger(1, 0n), encodeInteger(2, 0n)]);
   return Buffer.concat([
     frame(RECORD.checksum, 0),
     frame(RECORD.metadata, crc32c(metadata), metadata),
@@ -57,20 +58,12 @@ export function decodeClusterId(head: Buffer): string | undefined {
 }
 
 /** A record is padded to eight bytes. It follows its length, whose highest byte gives the padding. */
-function frame(type: bigint, checksum: number, data?: Buffer): Buffer {
+export function frame(type: bigint, checksum: number, data?: Buffer): Buffer {
   const payload = data === undefined ? [] : [Buffer.of((3 << 3) | 2, data.length), data];
-  const record = Buffer.concat([field(1, type), field(2, BigInt(checksum)), ...payload]);
+  const record = Buffer.concat([encodeInteger(1, type), encodeInteger(2, BigInt(checksum)), ...payload]);
   const padding = -record.length & 7;
   const length = Buffer.alloc(8);
   length.writeUInt32LE(record.length);
   if (padding > 0) length[7] = 0x80 | padding;
   return Buffer.concat([length, record, Buffer.alloc(padding)]);
-}
-
-/** Encodes an integer field of a Protocol Buffers message. */
-function field(number: number, value: bigint): Buffer {
-  const bytes = [number << 3];
-  let rest = value;
-  for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
-  return Buffer.from([...bytes, Number(rest)]);
 }

@@ -30,10 +30,13 @@ import {
   readWriteHistory,
   summarizeDatabase,
 } from './private/database.ts';
+import { commitTail } from './private/logTail.ts';
 import { type PrivateContext, withIsolated } from './private/server.ts';
 import { checkSnapshotFile, hasChecksum, restoreSnapshot, saveSnapshot } from './private/snapshots.ts';
 
 export interface CopyContext extends EtcdAdminOptions {
+  /** A text that every write of a register contains. */
+  readonly registerMark: string;
   /** Chooses the etcd on this machine that can open data of this version. */
   chooseEtcd(dataVersion?: string): Promise<PrivateContext>;
 }
@@ -48,6 +51,8 @@ const originalSchema = z.object({
   /** The version of a data directory, before this machine's etcd may have upgraded it. */
   version: z.string().exactOptional(),
   isLearner: z.boolean().exactOptional(),
+  /** The number of entries that were applied although the member had not recorded their commit. */
+  unconfirmed: z.number().exactOptional(),
   /** etcd forgets the other members when it is started on a data directory by force. */
   learners: z.array(z.object({ name: z.string(), address: z.string() })).exactOptional(),
   voters: z
@@ -62,6 +67,7 @@ const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-lo
 /** The facts that are read from a data directory before etcd is started on it. */
 interface Recorded {
   readonly version?: string | undefined;
+  readonly unconfirmed?: number | undefined;
   readonly learners?: readonly NonVoter[] | undefined;
   readonly voters?: readonly Voter[] | undefined;
 }
@@ -127,8 +133,9 @@ async function saveDirectory(
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
   const { version, learners, voters }: Recorded = summary instanceof Error ? {} : summary;
   const context = await options.chooseEtcd(version);
+  const unconfirmed = (await commitTail(dataDir, options.registerMark)) || undefined;
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveServer(context, clientUrl, dir, { version, learners, voters }),
+    saveServer(context, clientUrl, dir, { version, learners, voters, unconfirmed }),
   ).catch(async (error: unknown) => {
     if (!isLearnerPanic(error)) throw explainRejection(error, summary);
     await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
@@ -224,6 +231,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       nonVoters: state.learners,
       voters: state.voters,
       revision: String(revision),
+      unconfirmed: state.unconfirmed,
       sound: problems.length === 0,
       otherKeys: all - ours,
       ...(all > ours && { writes: await readWriteHistory(snapshot) }),

@@ -262,7 +262,7 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
     chosen &&
       `${plural(chosen.otherKeys, 'key')} of other applications in this ` +
         `${metaStoreTraits(made.engine).noun} ${inflect(chosen.otherKeys, 'is', 'are')} restored as ${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}. ` +
-        `Later writes to these keys are lost. The last writes that ${chosen.name} received may be lost too.`,
+        'Later writes to these keys through the lost members cannot be recovered.',
     ...(made.caveats ?? []),
   );
 }

@@ -41,7 +41,7 @@ const OVERHEAD_BYTES = 512;
  * Each register has a second key that holds its version as four little-endian bytes. One transaction writes
  * both keys.
  */
-const VERSION_SUFFIX = '::version';
+export const VERSION_SUFFIX = '::version';
 /**
  * The key that is written to prove that a majority accepts writes. It has no version key, so it is not a
  * register.

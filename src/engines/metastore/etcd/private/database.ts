@@ -6,6 +6,7 @@ import { omitUndefined } from '../../../../core/compare.ts';
 import { toArray } from '../../../../system/concurrency.ts';
 import type { NonVoter, SurvivorCopy, WriteHistory } from '../../admin.ts';
 import type { Voter } from '../../memberList/memberList.ts';
+import { bytesIn, decodeFields, integerIn } from '../protobuf.ts';
 import { BoltFile, damagedSnapshot } from './boltFile.ts';
 
 /**
@@ -174,26 +175,8 @@ async function readState(file: BoltFile) {
   return { keys, revision, leases, accounts };
 }
 
-const FIELD = { key: 1n, lease: 6n } as const;
-
-/** Decodes `mvccpb.KeyValue`, a Protocol Buffers message whose fields are integers and byte strings. */
-function decodeKeyValue(bytes: Buffer): { key: string; lease?: bigint } {
-  const decoded: { key: string; lease?: bigint } = { key: '' };
-  let offset = 0;
-  const readInteger = (): bigint => {
-    for (let value = 0n, shift = 0n; ; shift += 7n) {
-      const byte = bytes.readUInt8(offset++);
-      value |= BigInt(byte & 0x7f) << shift;
-      if (byte < 0x80) return value;
-    }
-  };
-  while (offset < bytes.length) {
-    const tag = readInteger();
-    const number = readInteger();
-    const end = (tag & 7n) === 0n ? offset : offset + Number(number);
-    if (tag >> 3n === FIELD.key) decoded.key = bytes.toString('latin1', offset, end);
-    if (tag >> 3n === FIELD.lease) decoded.lease = number;
-    offset = end;
-  }
-  return decoded;
+/** Decodes `mvccpb.KeyValue`. */
+function decodeKeyValue(bytes: Buffer): { key: string; lease: bigint | undefined } {
+  const fields = decodeFields(bytes);
+  return { key: bytesIn(fields, 1).toString('latin1'), lease: integerIn(fields, 6) || undefined };
 }

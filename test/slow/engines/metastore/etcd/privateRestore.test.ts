@@ -4,6 +4,7 @@ import { chmod, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { FIRST_WAL_FILE } from '../../../../../src/engines/metastore/etcd/identity.ts';
 import {
   compareDatabases,
   databaseFile,
@@ -112,6 +113,36 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
     const copy = await admin.read({ origin: 'data directory', name: etcd.dataDirOf('m1') }, RUN);
     expect([copy.sound, contacted.mock.calls.length]).toEqual([true, 0]);
   }, 120_000);
+
+  it.each([
+    { keys: ['/theirs/a', '/theirs/b'], kept: 2 },
+    { keys: ['/theirs/a', '/ours/logs/1', '/theirs/b'], kept: 1 },
+  ])(
+    'keeps the last writes in the log of a killed member, up to one of a register: $keys',
+    async ({ keys, kept }) => {
+      // With a long election timeout, the leader keeps logging writes although its peers are gone.
+      const etcd = await Etcd.start({ flags: ['--election-timeout=5000'] });
+      onTestFinished(() => etcd.stop());
+      const names = ['m1', 'm2', 'm3'];
+      const statuses = await Promise.all(
+        names.map((one) => etcd.call('/v3/maintenance/status', {}, etcd.endpointOf(one))),
+      );
+      const name = names[statuses.findIndex(({ leader, header }) => leader === header.member_id)];
+      await etcd.kill(...names.filter((one) => one !== name));
+      const log = join(etcd.dataDirOf(name), 'member', 'wal', FIRST_WAL_FILE);
+      for (const key of keys) {
+        etcd.call('/v3/kv/put', { key: base64(key) }, etcd.endpointOf(name)).catch(() => undefined);
+        await expect.poll(async () => (await readFile(log)).includes(key), { interval: 10 }).toBe(true);
+      }
+      await etcd.kill(name);
+      const admin = await openAdmin(etcd, {
+        members: [{ name, clientUrl: etcd.endpointOf(name), peerUrl: etcd.peerOf(name) }],
+      });
+      const copy = await admin.read({ origin: 'data directory', name: etcd.dataDirOf(name) }, RUN);
+      expect(copy).toMatchObject({ sound: true, otherKeys: kept });
+    },
+    120_000,
+  );
 
   it.skipIf(!HAS_OTHER_ACCOUNT)(
     'answers no other account, even if the state directory is long',
