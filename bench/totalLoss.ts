@@ -1,7 +1,6 @@
 import { createCipheriv } from 'node:crypto';
 import { OBJECT_BYTES } from '../src/core/archive.ts';
 import { ADMIN_HOST } from '../test/support/distance/network.ts';
-import { BASELINE, buildBaseline } from './harness/baseline.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { type Cost, measureCost } from './harness/cost.ts';
 import { MIB } from './harness/dataPeers.ts';
@@ -98,9 +97,9 @@ async function measureOpening(
 
 async function compareCopying(setting: Setting, { copiedMib }: Sizes): Promise<Line[]> {
   const events = describeEvents(copiedMib);
-  const copy = async (name: string, flags: readonly string[], bin?: string) => {
+  const copy = async (name: string, flags: readonly string[]) => {
     setting.say(`complete copy, ${name}`);
-    const lost = await loseCluster(setting, events, { bin });
+    const lost = await loseCluster(setting, events);
     const { cluster, restore, s3, storedBytes } = lost;
     const cost = await measureCost(() => cluster.run(...restore, ...flags), await cluster.listPids());
     const { downloadedBytes } = s3.takeCounts();
@@ -108,7 +107,6 @@ async function compareCopying(setting: Setting, { copiedMib }: Sizes): Promise<L
     await lost.remove();
     return { ...cost, name, downloadedBytes, storedBytes };
   };
-  const baseline = await copy(BASELINE.name, [], await buildBaseline());
   const orders = [await copy('default order', []), await copy(`\`${APPEND_FIRST}\``, [APPEND_FIRST])];
   const restic = await measureResticRestore(setting, concatenate(events), 'auto');
   const cpu = ({ cpuMs }: Cost) => single(cpuMs / 1_000, 's');
@@ -123,7 +121,7 @@ async function compareCopying(setting: Setting, { copiedMib }: Sizes): Promise<L
         ['stored', size(ours.storedBytes)],
         GOAL.downloads,
       ),
-      compare(`${what}: CPU time`, cpu(ours), [baseline.name, cpu(baseline)]),
+      { what: `${what}: CPU time`, ours: cpu(ours) },
       compare(`${what}: time`, time(ours), ['`restic restore`', time(restic)]),
     ];
   });

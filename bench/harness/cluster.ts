@@ -21,35 +21,21 @@ export class BenchCluster {
   readonly dir: string;
   readonly connection: Connection;
   readonly logServers: readonly { readonly id: string; readonly url: string; readonly dataDir: string }[];
-  readonly #bin: string;
 
-  private constructor(
-    bin: string,
-    dir: string,
-    connection: Connection,
-    logServers: BenchCluster['logServers'],
-  ) {
-    this.#bin = bin;
+  private constructor(dir: string, connection: Connection, logServers: BenchCluster['logServers']) {
     this.dir = dir;
     this.connection = connection;
     this.logServers = logServers;
   }
 
-  /**
-   * Starts a cluster in the subdirectory `name`. The cluster is stopped when the benchmark ends. `bin` selects the
-   * program of another release.
-   */
-  static async up(
-    { dir, defer, bin = BIN }: Setting & { readonly bin?: string },
-    name: string,
-    ...flags: string[]
-  ): Promise<BenchCluster> {
+  /** Starts a cluster in the subdirectory `name`. The cluster is stopped when the benchmark ends. */
+  static async up({ dir, defer }: Setting, name: string, ...flags: string[]): Promise<BenchCluster> {
     const place = join(dir, name);
     const down = ['sandbox', 'down', '--dir', place, '--delete'];
     // The benchmark may already have deleted the cluster.
     defer(async () => existsSync(place) && (await vlogDr(down, { mayFail: true })));
     const { stdout } = await runProgram(process.execPath, [
-      bin,
+      BIN,
       'sandbox',
       'up',
       '--dir',
@@ -63,7 +49,7 @@ export class BenchCluster {
     await writeFile(config, stringify({ ...parse(await readFile(config, 'utf8')), timeouts: undefined }));
     const { connection, disconnect } = await connectTo(config);
     defer(disconnect);
-    return new BenchCluster(bin, place, connection, logServers);
+    return new BenchCluster(place, connection, logServers);
   }
 
   get config(): string {
@@ -95,7 +81,7 @@ export class BenchCluster {
 
   /** Runs a command of the release that the servers run. */
   run(...args: string[]): Promise<Ran> {
-    return runProgram(process.execPath, [this.#bin, ...args]);
+    return runProgram(process.execPath, [BIN, ...args]);
   }
 }
 

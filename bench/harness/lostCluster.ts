@@ -22,20 +22,11 @@ export interface LostCluster {
   remove(): Promise<void>;
 }
 
-interface LossOptions {
-  readonly bin?: string;
-}
-
-export async function loseCluster(
-  setting: Setting,
-  history: History,
-  { bin }: LossOptions = {},
-): Promise<LostCluster> {
+export async function loseCluster(setting: Setting, history: History): Promise<LostCluster> {
   const s3 = await CountingS3.start(setting);
-  const cluster = await BenchCluster.up({ ...setting, bin }, 'cluster', '--servers', '3');
+  const cluster = await BenchCluster.up(setting, 'cluster', '--servers', '3');
   const config = await configureRepository(cluster, { describe: () => s3.repository }, 'encrypted');
-  // The baseline release saves only the chains by default, and lacks the flag.
-  await cluster.run('backup', ...(bin === undefined ? ['--no-data'] : []), '--config', config);
+  await cluster.run('backup', '--no-data', '--config', config);
   const writer = await connectTo(config);
   const { archive, name } = requireRepository(writer.connection);
   // The archive is written without HTTP, which makes very many objects affordable. A catalogue is valid only under the URL for which it was written.
