@@ -132,7 +132,7 @@ const partitionSnapshotMissing: Check<RestateState> = ({ snapshots }) =>
         logId: logId(String(partitionId)),
         message:
           `A new replica of partition ${partitionId} could not start from ${snapshots.url}: ${reason}. ` +
-          'The command takes new snapshots. Check that no expiry rule of the bucket deletes them.',
+          '`vlog-dr repair` takes new snapshots. Check that no expiry rule of the bucket deletes them.',
         next: REPAIR,
       }));
 
