@@ -34,7 +34,7 @@ import { observeEnds } from './observeEnds.ts';
 import { logletsIn, logServersIn, observeLoglets } from './observeLogs.ts';
 import { readOtherOwner } from './otherOwner.ts';
 import { observeLogletsRoutinely } from './routineLoglets.ts';
-import { findUnlistedSurvivors } from './unlistedSurvivors.ts';
+import { findUnlistedSurvivors, listLaterNodes } from './unlistedSurvivors.ts';
 
 /** Evidence that the operator supplies, in addition to what the cluster reports. */
 export interface RestateExtra {
@@ -135,7 +135,8 @@ export async function observeRestate(
   const copies = [...backups.found, ...handedOver].map(({ name, set }) => decodeSet('backup', name, set));
   const all = [...live, ...copies];
   const sets = all.map(({ set }) => set);
-  const survivors = await findUnlistedSurvivors(deps, { nodes, sets, fingerprint: identity?.fingerprint });
+  const seen = { nodes, sets, fingerprint: identity?.fingerprint };
+  const survivors = [...(await findUnlistedSurvivors(deps, seen)), ...listLaterNodes(deps, seen)];
   if (survivors.length > 0 && (await cluster.observe(survivors)).length > nodes.length)
     return await observeRestate(deps, extra, remains);
   const stored = extra.limitsLogletRequests

@@ -1,5 +1,6 @@
 import { listAnswered, type NodeEvidence } from '../../../core/restate/evidence.ts';
 import { listUnlisted } from '../../../core/restate/nodes/unlistedNodes.ts';
+import { sameAddress } from '../../../core/restate/rebuild/setEvidence.ts';
 import { type FoundSet, newestCopy } from '../../../core/restate/sets.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import type { RestateContext } from '../context.ts';
@@ -22,11 +23,32 @@ export async function findUnlistedSurvivors(
   const newest = newestCopy(NODES, sets)?.set.nodes;
   if (newest === undefined || newest.fingerprint !== fingerprint) return [];
   if (nodes.some((node) => cachedNodes(node)?.version === newest.version)) return [];
-  const advertised = listAnswered(nodes).flatMap(({ ident }) => ident.advertised?.fabric ?? []);
-  const asked = [...nodes.map(({ address }) => address), ...advertised];
-  const known = [...processControl.locations, ...asked.map((address) => ({ name: address, address }))];
-  const unlisted = listUnlisted(newest, known);
+  const unlisted = listUnlisted(newest, [...processControl.locations, ...listAsked(nodes)]);
   const replies = await Promise.all(unlisted.map(({ address }) => cluster.observeNode(address)));
   const members = replies.filter((node) => (cachedNodes(node)?.fingerprint ?? fingerprint) === fingerprint);
   return listAnswered(members).flatMap(({ address, ident }) => (ident.clusterName === name ? address : []));
+}
+
+/**
+ * Returns the addresses of configured nodes that no copy of the nodes configuration names, running or not. They may have
+ * joined after the newest backup, unless a running node remembers the cluster.
+ */
+export function listLaterNodes({ processControl }: RestateContext, { nodes, sets }: Found): string[] {
+  if (nodes.some((node) => cachedNodes(node) !== undefined)) return [];
+  const members = newestCopy(NODES, sets)?.set.nodes?.nodes ?? [];
+  const known = [...listAsked(nodes), ...members];
+  const later = processControl.locations.filter(({ name, address }) =>
+    known.every((one) => one.name !== name && !sameAddress(one.address, address)),
+  );
+  // A list without any known node describes another site, such as the new nodes for a restore.
+  const isOtherSite = members.length > 0 && later.length === processControl.locations.length;
+  return isOtherSite ? [] : later.map(({ address }) => address);
+}
+
+function listAsked(nodes: readonly NodeEvidence[]): { name: string; address: string }[] {
+  const advertised = listAnswered(nodes).flatMap(({ ident }) => ident.advertised?.fabric ?? []);
+  return [...nodes.map(({ address }) => address), ...advertised].map((address) => ({
+    name: address,
+    address,
+  }));
 }

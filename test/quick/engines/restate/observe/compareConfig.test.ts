@@ -362,3 +362,29 @@ describe('a node that the configuration lacks', () => {
     expect([...evidence.stored.keys()]).toContain('http://n3/');
   });
 });
+
+describe('a configured node that the newest backup lacks', () => {
+  const later = { name: 'n4', address: 'http://n4' };
+
+  async function listObserved(nodes) {
+    const known = await observeWaiting(node(1).roles);
+    const cluster = {
+      ...standingCluster({ ...STANDING, store: 'lost' }),
+      observe: async (further: string[] = []) => {
+        known.push(...further.map((address) => ({ address, answer: { kind: 'silent', detail: 'refused' } })));
+        return [...known];
+      },
+    };
+    const backups = await withBackup(registersOfThree());
+    const { evidence } = await observeRestate({ ...contextOf(cluster, { nodes }), backups }, EXTRA);
+    return evidence.observed.map(({ name }) => name);
+  }
+
+  test('counts as a possible survivor, even if it is down', async () => {
+    expect(await listObserved([...LOCATIONS, later])).toContain('n4');
+  });
+
+  test('is left out if the list describes another site', async () => {
+    expect(await listObserved([later])).not.toContain('n4');
+  });
+});
