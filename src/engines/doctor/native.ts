@@ -37,6 +37,7 @@ export async function examineNative(
   ]);
   return [
     ...servers.map(({ id, check }) => ({ ...withState(id, check, observed), part: 'server' as const })),
+    ...checkServerList(observed),
     checkMetaStore(cluster, observed),
     { ...repository, part: 'repository' },
     ...clockChecks(clocks),
@@ -92,6 +93,13 @@ function withState(serverId: ServerId, one: DoctorCheck, observed: Assessment | 
   return one.state === 'ok' && server?.state === 'stale'
     ? { ...one, state: 'warning', detail: 'it missed a recovery: run `vlog-dr fence`' }
     : one;
+}
+
+function checkServerList(observed: Assessment | string): DoctorCheck[] {
+  const findings = typeof observed === 'string' ? [] : observed.causes;
+  return findings.flatMap(({ code, message }) =>
+    code === 'CONFIG_OUTDATED' ? failed('LogServers in the configuration', message) : [],
+  );
 }
 
 function checkMetaStore({ metaStore }: Cluster, observed: Assessment | string): DoctorCheck {

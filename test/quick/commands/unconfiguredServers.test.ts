@@ -7,6 +7,7 @@ import { planSeal, sealKind } from '../../../src/commands/seal/native/plan.ts';
 import { sealText } from '../../../src/commands/seal/native/text.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { assessNative } from '../../../src/engines/assess/native.ts';
+import { examineNative } from '../../../src/engines/doctor/native.ts';
 import { observeSeal } from '../../../src/engines/native/registers/seal.ts';
 import { CLUSTER_ID, LOG, payloads, TestCluster } from '../../support/cluster.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
@@ -36,6 +37,13 @@ test('assess gives the lines for LogServers that the file lacks, before any reco
     { servers: ADDED, message: expect.stringContaining('`{id: s5, url: URL, location: ') },
   ]);
   expect(nextAfterAssess(assessment)).toMatch(/^add s4, s5 and s6 to the configuration/);
+});
+
+test('doctor fails, and gives the same lines', async () => {
+  const checks = await examineNative(await openWithOldFile(), 'vlog-dr', async () => []);
+  expect(checks.filter(({ state }) => state === 'failed')).toMatchObject([
+    { detail: expect.stringContaining('`{id: s5, url: URL, location: ') },
+  ]);
 });
 
 test('a rebuild advises adding them, and does not call them unreachable', async () => {
