@@ -32,9 +32,7 @@ export interface PlanTarget {
    * Compares the configuration with the cluster. Returns the sentences that the operator should read before this plan,
    * and those that say what is still to be changed after it.
    */
-  compareConfig(
-    plan: Plan,
-  ): Promise<{ readonly warnings: readonly string[]; readonly tasks: readonly string[] }>;
+  compareConfig(plan: Plan): Promise<{ readonly warnings: readonly string[] } & OpenTasks>;
   /**
    * Throws if the running cluster is in a state in which a plan of this kind must not change it. For a plan that is
    * only shown, it does not wait for servers that are down.
@@ -50,15 +48,11 @@ export interface PlanApp<Connection> extends Cli, Files {
 }
 
 /** The result of an apply, as data for `--json` and as text. */
-export interface ApplyResult {
+export interface ApplyResult extends OpenTasks {
   readonly results: object;
   readonly text: string;
   /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
-  /** The changes that the operator must still make, as full sentences. */
-  readonly tasks?: readonly string[];
-  /** The tasks without which a restart of a member may undo the recovery. */
-  readonly restartFaults?: readonly string[];
   readonly exit: ExitCode;
 }
 
@@ -221,7 +215,7 @@ export async function applyPlan<P extends Plan, Connection>(
     app.out.result({ ...plan, targetMetaStore, applied: false }, () => 'Nothing was changed.');
     return (kind.exitCode ?? exitByDecision)(plan);
   }
-  const [{ warnings, tasks }] = await Promise.all([
+  const [{ warnings, ...forConfig }] = await Promise.all([
     target.compareConfig(plan),
     target.assertChangeable(saved),
   ]);
@@ -232,7 +226,7 @@ export async function applyPlan<P extends Plan, Connection>(
   const consent = await confirmApply(app, target.cluster, sentence);
   if (begun !== undefined)
     app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
-  return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind), tasks);
+  return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind), forConfig);
 }
 
 /** Resumes a run that was killed or stopped. The operator already consented when the run started. */
@@ -244,22 +238,32 @@ export async function resumeRun<P extends Plan, Connection>(
 ): Promise<ExitCode> {
   const target = app.planTarget(connection);
   await showPlan(app, target, saved, kind);
-  const [{ tasks }] = await Promise.all([target.compareConfig(saved.plan), target.assertChangeable(saved)]);
-  return print(app, await runPlan(app, connection, saved, kind), tasks);
+  const [forConfig] = await Promise.all([target.compareConfig(saved.plan), target.assertChangeable(saved)]);
+  return print(app, await runPlan(app, connection, saved, kind), forConfig);
+}
+
+interface OpenTasks {
+  /** The changes that the operator must still make, as full sentences. */
+  readonly tasks?: readonly string[] | undefined;
+  /** The tasks without which a restart of a member may undo the recovery. */
+  readonly restartFaults?: readonly string[] | undefined;
 }
 
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
-interface PlanOutcome extends Pick<ApplyResult, 'text' | 'tasks' | 'exit'> {
+interface PlanOutcome extends Pick<ApplyResult, 'text' | 'tasks' | 'restartFaults' | 'exit'> {
   readonly document: object;
   readonly next: Advice;
 }
 
-function print(app: Cli, outcome: PlanOutcome, forConfig: readonly string[]): ExitCode {
+function print(app: Cli, outcome: PlanOutcome, forConfig: OpenTasks): ExitCode {
   const { document, text, next, exit } = outcome;
-  const tasks = [...(outcome.tasks ?? []), ...forConfig];
+  const { tasks: changes = [], restartFaults: faults = [] } = forConfig;
+  const tasks = [...(outcome.tasks ?? []), ...faults, ...changes];
+  const restartFaults = [...(outcome.restartFaults ?? []), ...faults];
   const lines = [text, ...tasks.map((task) => `Still to do: ${task}`)];
-  app.out.result({ ...document, ...(tasks.length > 0 && { tasks }) }, () => lines.join('\n'), next);
-  return exit;
+  const open = { ...(restartFaults.length > 0 && { restartFaults }), ...(tasks.length > 0 && { tasks }) };
+  app.out.result({ ...document, ...open }, () => lines.join('\n'), next);
+  return exit === EXIT.done && faults.length > 0 ? EXIT.attention : exit;
 }
 
 interface RunRequest<P extends Plan>
@@ -312,7 +316,7 @@ export async function runPlan<P extends Plan, Connection>(
   }
   const { runId } = run;
   const steps = run.journal.report();
-  const { restartFaults = [] } = applied;
+  const { tasks, restartFaults, exit } = applied;
   const document = {
     ...saved.plan,
     targetMetaStore,
@@ -320,9 +324,8 @@ export async function runPlan<P extends Plan, Connection>(
     runId,
     steps,
     ...applied.results,
-    ...(restartFaults.length > 0 && { restartFaults }),
   };
-  return { document, ...textAfter(applied, saved.evidence), tasks: applied.tasks ?? [], exit: applied.exit };
+  return { document, ...textAfter(applied, saved.evidence), tasks, restartFaults, exit };
 }
 
 /**

@@ -96,10 +96,12 @@ export function openPlanTarget(drivers: Host, connection: AnyConnection, runs: R
     },
     assertOwns: (plan, isResumed) => assertSameCluster(connection, plan, isResumed),
     compareConfig: async ({ kind }) => {
-      const { differences, tasks } = await compareConfig(connection, { patienceMs: PLAN_PATIENCE_MS });
+      const { differences, tasks, restartFaults } = await compareConfig(connection, {
+        patienceMs: PLAN_PATIENCE_MS,
+      });
       return {
         warnings: differences.map(({ message }) => message),
-        tasks: STORE_RECOVERIES.has(kind) ? tasks : [],
+        ...(STORE_RECOVERIES.has(kind) && { tasks, restartFaults }),
       };
     },
     assertChangeable: async (saved, options) => {

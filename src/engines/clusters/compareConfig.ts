@@ -9,6 +9,7 @@ import { recordStoreInUse } from '../../repository/checks/storeMismatch.ts';
 import { openStoreRecords, type StoreRecord } from '../../repository/checks/storeRecord.ts';
 import {
   compareMembers,
+  describeForced,
   describeMove,
   describeRecordedMembers,
   describeStillRunning,
@@ -29,6 +30,8 @@ export interface Comparison {
   readonly differences: readonly Difference[];
   /** The changes that the operator must still make after a recovery of the MetaStore, as full sentences. */
   readonly tasks: readonly string[];
+  /** The changes without which a restart of a member would undo such a recovery. */
+  readonly restartFaults?: readonly string[] | undefined;
   /** Why the store could not list its members. */
   readonly failure?: Failure | undefined;
   /** Set if the nodes of a Restate cluster could not be asked. */
@@ -100,6 +103,7 @@ async function compareStore(
     // `doctor` asks for the members of an etcd that the file describes only by its endpoints.
     differences: listOf(...(metaStore.kind === 'etcd' && !metaStore.members?.length ? [] : members), old),
     tasks: listOf(old?.message ?? (former && describeMove(former))),
+    restartFaults: list && describeForced(list),
     failure,
     record,
     unrecorded: isDeepStrictEqual(current, record) ? undefined : current,

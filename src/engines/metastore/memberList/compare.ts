@@ -26,7 +26,7 @@ export function compareMembers(
         ({ wasConfigured }) => !wasConfigured,
       )
     : [];
-  const { unconfigured, unlocated, misdirected = [], readdressed = [], forced = [] } = list;
+  const { unconfigured, unlocated, misdirected = [], readdressed = [] } = list;
   const messages = listOf(
     unconfigured.length > 0 &&
       `${metaStoreTraits(metaStore.kind).product} lists ${listed(unconfigured)}, but the configuration does not. ` +
@@ -38,11 +38,7 @@ export function compareMembers(
       `etcd also had ${listed(dropped.map(describeVoter))}, which the configuration lacks, and which ` +
         '`etcd --force-new-cluster` may have dropped. Such a member may have the latest data, so add it to ' +
         '`metaStore.members` if its host still exists.',
-    ...forced.map(
-      (address) =>
-        `The etcd at ${address} was started with \`--force-new-cluster\`, so its next start would drop the other members ` +
-        'and split the cluster. Remove that flag from its settings, and restart it.',
-    ),
+    ...describeForced(list),
     ...readdressed.map(
       (member) =>
         `etcd has the peer URL ${member.listedUrl} for ${member.name}, but the configuration has ${member.peerUrl}. ` +
@@ -158,4 +154,12 @@ export function toStoreRecord(
     ],
     ...(former && { former }),
   };
+}
+
+export function describeForced({ forced = [] }: MemberList): string[] {
+  return forced.map(
+    (address) =>
+      `The etcd at ${address} was started with \`--force-new-cluster\`, so its next start would drop the other members ` +
+      'and split the cluster. Remove that flag from its settings, and restart it.',
+  );
 }

@@ -64,9 +64,13 @@ describeWith(['etcd', 'etcdctl'], 'a configuration that is out of date', () => {
     await etcd.kill('m1');
     await etcd.begin('m1', { flags: ['--force-new-cluster'] });
     expect(await listMessages(3)).toEqual([expect.stringContaining('Remove that flag')]);
+    const rebuild = ['rebuild-metastore', '--from-loglets', '--old-metastore-destroyed', '--apply', '--yes'];
+    expect((await sandbox.json(3, ...rebuild)).restartFaults).toEqual([
+      expect.stringContaining('Remove that flag'),
+    ]);
     await etcd.kill('m1');
     await etcd.begin('m1', { flags: ['--force-new-cluster=false'] });
-    expect(await listMessages(3)).toEqual([]);
+    expect(await listMessages(0)).toEqual([]);
   });
 
   test('is reported until the MetaStore that it named before has stopped', async () => {
