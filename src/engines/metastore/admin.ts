@@ -171,8 +171,8 @@ export interface SurvivorCopy {
   readonly voters?: readonly Voter[];
   /** etcd only, and only if it has keys of other applications. */
   readonly writes?: WriteHistory;
-  /** etcd only: at most this many of its last writes may never have been committed. */
-  readonly unconfirmed?: number | undefined;
+  /** etcd only, and only for a data directory. */
+  readonly logTail?: LogTail | undefined;
   /** A checksum for each of those keys. Absent if they cannot be distinguished from the registers. */
   readonly checksums?: ReadonlyMap<string, number>;
   /** etcd only: the revision of the last write to each of those keys. */
@@ -298,3 +298,11 @@ export interface MetaStoreAdmin<Registers = MetaStore, Contents = SurvivorConten
 
 /** The admin for an engine that keeps its registers in its own etcd. */
 export type RegisterStoreAdmin = MetaStoreAdmin<RegisterStore, SurvivorSet>;
+
+/** The end of an etcd member's log, as far as a copy has applied it. */
+export interface LogTail {
+  /** The Raft term of the last entry. */
+  readonly term: number;
+  /** The number of entries whose commit the member had not recorded. */
+  readonly unconfirmed: number;
+}

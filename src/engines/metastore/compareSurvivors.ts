@@ -1,6 +1,6 @@
 import { ascending } from '../../core/compare.ts';
 import { listOf, plural } from '../../core/text.ts';
-import type { SurvivorCopy, WriteHistory } from './admin.ts';
+import type { MemberStatus, SurvivorCopy, UnreadData, WriteHistory } from './admin.ts';
 import type { FoundSurvivor } from './survivors.ts';
 
 const MOST_NAMED = 3;
@@ -35,12 +35,37 @@ function hasDeleted({ modifiedAt, writes }: SurvivorCopy, kept: SurvivorCopy): b
   );
 }
 
-/** Orders copies by their progress, the most advanced first. A deposed leader may hold many writes that nobody accepted. */
+/** Orders copies by their progress, the most advanced first. */
 export function byProgress(a: SurvivorCopy, b: SurvivorCopy): number {
-  const isForked = a.writes !== undefined && b.writes !== undefined && haveDiverged(a.writes, b.writes);
-  const reached = ({ revision = '0', unconfirmed = 0 }: SurvivorCopy): bigint =>
-    BigInt(revision) - BigInt(isForked ? unconfirmed : 0);
-  return ascending(reached(b), reached(a));
+  const [ofA, ofB] = [countRejected(a, b), countRejected(b, a)];
+  const reached = ({ revision = '0' }: SurvivorCopy, rejected: number): bigint =>
+    BigInt(revision) - BigInt(rejected);
+  return ascending(reached(b, ofB), reached(a, ofA)) || ofA - ofB;
+}
+
+/** A deposed leader may hold many writes that its successor lacks. A later term or another history in `other` shows that. */
+function countRejected(copy: SurvivorCopy, other: SurvivorCopy): number {
+  const { logTail, writes } = copy;
+  if (logTail === undefined) return 0;
+  const isSuperseded =
+    other.logTail === undefined
+      ? hasDeleted(other, copy) || (writes && other.writes && haveDiverged(writes, other.writes))
+      : other.logTail.term > logTail.term;
+  return isSuperseded ? logTail.unconfirmed : 0;
+}
+
+/** A member without a majority may have logged acknowledged writes without learning that they were committed. */
+export function findUnreadLog(
+  { origin, name, contents }: FoundSurvivor<SurvivorCopy>,
+  members: readonly MemberStatus[],
+): UnreadData | undefined {
+  const isAlone = origin === 'member' && members.some((one) => one.name === name && one.state === 'alone');
+  if (!isAlone || contents?.engine !== 'etcd' || contents.logTail || contents.otherKeys === 0)
+    return undefined;
+  const problem =
+    `${name} was read through its address, which hides the last writes of other applications in its log. ` +
+    'To keep them, stop it, and pass a copy of its data directory with --data-dir.';
+  return { name, problem };
 }
 
 /** Whether the histories have different writes at one revision. */

@@ -9,7 +9,7 @@ import {
   type SurvivorCopy,
   type SurvivorSource,
 } from './admin.ts';
-import { byProgress, describeDifferences, hasOwnWrites } from './compareSurvivors.ts';
+import { byProgress, describeDifferences, findUnreadLog, hasOwnWrites } from './compareSurvivors.ts';
 import { hasLostOnlyRegisters } from './deletedRegisters.ts';
 import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
@@ -180,8 +180,9 @@ async function listUnread<Registers, Contents extends SurvivorCopy>(
   // ZooKeeper saves its member list only with a snapshot, so the settings may be newer.
   const inSettings = hosts.map(({ voters = [] }) => voters);
   const all = [...lists, ...inSettings];
+  const log = (chosen && findUnreadLog(chosen, members)) ?? [];
   return {
-    unread: [...copies, ...unconfigured, ...(known ? listUnlistedVoters(known, all) : [])],
+    unread: [...copies.concat(log), ...unconfigured, ...(known ? listUnlistedVoters(known, all) : [])],
     otherVoters: known ? listOtherVoters(known, all) : [],
   };
 }

@@ -1,7 +1,7 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
-import { DrError, PortError } from '../../../core/errors.ts';
+import { DrError, isPortError, PortError } from '../../../core/errors.ts';
 import { listOf } from '../../../core/text.ts';
 import { VERSION_SUFFIX } from '../../../log/metastore/etcd/etcdRegisterStore.ts';
 import { throwIfUnparsed } from '../../../log/metastore/etcd/unparsedReply.ts';
@@ -45,6 +45,7 @@ import type { PrivateContext } from './private/server.ts';
 import { RemoteControl } from './remoteControl.ts';
 import {
   type CopyContext,
+  copyDirectory,
   copySurvivor,
   type EtcdCopy,
   identifyCopy,
@@ -121,9 +122,7 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
 
   async read(source: SurvivorSource, keep?: { readonly runId: string }): Promise<EtcdCopy & Held> {
     const read = async (dir: string): Promise<EtcdCopy & Held> => {
-      const mayBeFile = this.#engine.openFile !== undefined;
-      const fetch = await this.#chooseFetch(source);
-      const checksum = await copySurvivor(this.#options, this.#calls, { ...source, mayBeFile, fetch }, dir);
+      const checksum = await this.#copy(source, dir);
       const digest = checksum && (await identifyCopy(dir, checksum));
       const known = digest === undefined ? undefined : this.#contents.get(digest);
       const contents = known ?? (await readCopy(this.#options, this.#engine, dir));
@@ -140,12 +139,26 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
     }
   }
 
-  /** A member answers no request if it was restarted without a majority, or if it must check a password. */
-  async #chooseFetch({ origin, name }: SurvivorSource): Promise<((to: string) => Promise<void>) | undefined> {
-    const fetch = this.#hosts?.fetch?.bind(this.#hosts, name);
-    if (origin !== 'member' || fetch === undefined) return undefined;
-    const { state } = await this.#calls.observe(findMember(this.members, name));
-    return state === 'silent' ? fetch : undefined;
+  /**
+   * A member without a majority is copied from its host, because its snapshot lacks the last writes in its log. It
+   * serves no snapshot at all if it was restarted, or if it must check a password.
+   */
+  async #copy(source: SurvivorSource, dir: string): Promise<string | undefined> {
+    const mayBeFile = this.#engine.openFile !== undefined;
+    const copy = (fetch?: (to: string) => Promise<void>) =>
+      copySurvivor(this.#options, this.#calls, { ...source, mayBeFile, fetch }, dir);
+    if (source.origin !== 'member') return await copy();
+    const member = findMember(this.members, source.name);
+    const { state } = await this.#calls.observe(member);
+    const fromHost = this.#hosts?.fetch?.bind(this.#hosts, member.name);
+    if (state !== 'alone') return await copy(state === 'silent' ? fromHost : undefined);
+    const localDir = this.#options.localRunDir && member.dataDir;
+    const fetch = localDir ? (to: string) => copyDirectory(localDir, to) : fromHost;
+    if (fetch === undefined) return await copy();
+    return await copy(fetch).catch((error: unknown) => {
+      if (!isPortError(error)) throw error;
+      return copy();
+    });
   }
 
   async inspectHosts(): Promise<readonly MemberHost[]> {

@@ -15,7 +15,7 @@ import {
 } from '../../../system/durableFile.ts';
 import { replaceFile } from '../../../system/files.ts';
 import { readText } from '../../../system/input.ts';
-import type { NonVoter, SurvivorCopy, SurvivorSource } from '../admin.ts';
+import type { LogTail, NonVoter, SurvivorCopy, SurvivorSource } from '../admin.ts';
 import { findMember } from '../hosts/memberHosts.ts';
 import type { Voter } from '../memberList/memberList.ts';
 import { RejectedCopy } from '../privateProcess.ts';
@@ -51,8 +51,7 @@ const originalSchema = z.object({
   /** The version of a data directory, before this machine's etcd may have upgraded it. */
   version: z.string().exactOptional(),
   isLearner: z.boolean().exactOptional(),
-  /** The number of entries that were applied although the member had not recorded their commit. */
-  unconfirmed: z.number().exactOptional(),
+  logTail: z.object({ term: z.number(), unconfirmed: z.number() }).exactOptional(),
   /** etcd forgets the other members when it is started on a data directory by force. */
   learners: z.array(z.object({ name: z.string(), address: z.string() })).exactOptional(),
   voters: z
@@ -67,7 +66,7 @@ const COPY = { name: 'copy', peerUrl: 'http://127.0.0.1:1', token: 'a-copy-to-lo
 /** The facts that are read from a data directory before etcd is started on it. */
 interface Recorded {
   readonly version?: string | undefined;
-  readonly unconfirmed?: number | undefined;
+  readonly logTail?: LogTail | undefined;
   readonly learners?: readonly NonVoter[] | undefined;
   readonly voters?: readonly Voter[] | undefined;
 }
@@ -133,9 +132,9 @@ async function saveDirectory(
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
   const { version, learners, voters }: Recorded = summary instanceof Error ? {} : summary;
   const context = await options.chooseEtcd(version);
-  const unconfirmed = (await commitTail(dataDir, options.registerMark)) || undefined;
+  const logTail = await commitTail(dataDir, options.registerMark);
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveServer(context, clientUrl, dir, { version, learners, voters, unconfirmed }),
+    saveServer(context, clientUrl, dir, { version, learners, voters, logTail }),
   ).catch(async (error: unknown) => {
     if (!isLearnerPanic(error)) throw explainRejection(error, summary);
     await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
@@ -231,7 +230,7 @@ export async function readCopy<Registers extends Closable, Held extends object>(
       nonVoters: state.learners,
       voters: state.voters,
       revision: String(revision),
-      unconfirmed: state.unconfirmed,
+      logTail: state.logTail,
       sound: problems.length === 0,
       otherKeys: all - ours,
       ...(all > ours && { writes: await readWriteHistory(snapshot) }),
@@ -256,7 +255,7 @@ export async function identifyCopy(dir: string, checksum: string): Promise<strin
   return JSON.stringify([checksum, await readOriginal(dir)]);
 }
 
-async function copyDirectory(from: string, to: string): Promise<void> {
+export async function copyDirectory(from: string, to: string): Promise<void> {
   const half = `${to}.new`;
   await rm(half, { recursive: true, force: true });
   try {

@@ -1,16 +1,36 @@
 import { expect, test } from 'vitest';
-import { byProgress } from '../../../../src/engines/metastore/compareSurvivors.ts';
+import { byProgress, findUnreadLog } from '../../../../src/engines/metastore/compareSurvivors.ts';
 
-const copy = (checksums: number[], unconfirmed: number) => ({
+const copy = (checksums: number[], logTail?: { term: number; unconfirmed: number }) => ({
   revision: String(checksums.length),
-  unconfirmed,
+  logTail,
   writes: { revisions: checksums.map((_, at) => at + 1), checksums },
 });
 
-test('prefers the copy that extends the other, even with unconfirmed writes', () => {
-  expect(byProgress(copy([1, 2, 3], 2), copy([1, 2], 0))).toBeLessThan(0);
+test.each([
+  ['a directory', copy([1, 2], { term: 2, unconfirmed: 0 })],
+  ['a snapshot', copy([1, 2])],
+])('prefers a copy whose unconfirmed writes extend %s', (_, other) => {
+  expect(byProgress(copy([1, 2, 3], { term: 2, unconfirmed: 2 }), other)).toBeLessThan(0);
 });
 
-test('does not prefer a deposed leader for the writes that a later leader has replaced', () => {
-  expect(byProgress(copy([1, 7, 8, 9], 3), copy([1, 2], 0))).toBeGreaterThan(0);
+test.each([
+  ['a confirmed write', copy([1, 2], { term: 3, unconfirmed: 0 })],
+  ['an unconfirmed write', copy([1, 2], { term: 3, unconfirmed: 2 })],
+  ['no write yet', copy([1], { term: 3, unconfirmed: 0 })],
+  ['a write in a snapshot', copy([1, 2])],
+])('does not prefer a deposed leader if its successor has %s', (_, other) => {
+  const deposed = copy([1, 7, 8, 9], { term: 2, unconfirmed: 3 });
+  expect([byProgress(deposed, other), byProgress(other, deposed)].map(Math.sign)).toEqual([1, -1]);
+});
+
+test("asks for a copy of the directory only if a snapshot may hide other applications' writes", () => {
+  const find = (contents: object, state = 'alone') =>
+    findUnreadLog({ origin: 'member', name: 'm2', contents: { engine: 'etcd', otherKeys: 1, ...contents } }, [
+      { name: 'm2', state },
+    ]);
+  expect(find({}).problem).toContain('--data-dir');
+  expect(find({}, 'serves')).toBeUndefined();
+  expect(find({ otherKeys: 0 })).toBeUndefined();
+  expect(find({ logTail: { term: 2, unconfirmed: 0 } })).toBeUndefined();
 });

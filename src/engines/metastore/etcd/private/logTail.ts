@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { openForAppending } from '../../../../system/durableFile.ts';
 import { readBytes } from '../../../../system/input.ts';
+import type { LogTail } from '../../admin.ts';
 import { frame, RECORD } from '../identity.ts';
 import { bytesIn, decodeFields, encodeInteger, type Fields, integerIn } from '../protobuf.ts';
 
@@ -26,15 +27,16 @@ interface TailEntry {
 const NORMAL_ENTRY = 0n;
 
 /**
- * Marks the last entries of a copied data directory as committed, as the member would if it were elected, and returns
- * their number. It stops before a change of the members, and before an entry that contains `registerMark`: a rebuild
+ * Marks the last entries of a copied data directory as committed, as the member would if it were elected.
+ * It stops before a change of the members, and before an entry that contains `registerMark`: a rebuild
  * takes a survivor's registers as evidence, so they must have been committed. A damaged log is left for etcd to report.
  */
-export async function commitTail(dataDir: string, registerMark: string): Promise<number> {
+export async function commitTail(dataDir: string, registerMark: string): Promise<LogTail | undefined> {
   const dir = join(dataDir, 'member', 'wal');
   const names = (await readdir(dir).catch(() => [])).filter((name) => name.endsWith('.wal')).sort();
   let state: RaftState | undefined;
   const tail: TailEntry[] = [];
+  let lastCommitted: TailEntry | undefined;
   const onRecord = (type: bigint, data: Buffer): void => {
     if (type !== RECORD.entry && type !== RECORD.state) return;
     const fields = decodeFields(data);
@@ -42,7 +44,7 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
     if (type === RECORD.state) {
       state = { term: first, vote: second, commit: third };
       const kept = tail.findIndex(({ index }) => index > third);
-      tail.splice(0, kept < 0 ? tail.length : kept);
+      lastCommitted = tail.splice(0, kept < 0 ? tail.length : kept).at(-1) ?? lastCommitted;
       return;
     }
     // A new leader overwrites the entries that it does not have.
@@ -54,16 +56,17 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
   // The tail may have begun before the last file.
   for (const path of names.slice(-2).map((name) => join(dir, name))) {
     const found = readRecords(await readBytes(path), onRecord);
-    if (found === undefined) return 0;
+    if (found === undefined) return undefined;
     end = { ...found, path };
   }
-  if (end === undefined || state === undefined) return 0;
+  if (end === undefined || state === undefined) return undefined;
   const { term, vote, commit } = state;
   const barrier = tail.findIndex(
     (entry, at) => !entry.isForeign || entry.term > term || entry.index !== commit + BigInt(at + 1),
   );
   const count = barrier < 0 ? tail.length : barrier;
-  if (count === 0) return 0;
+  const result = { unconfirmed: count, term: Number((tail[count - 1] ?? lastCommitted)?.term ?? term) };
+  if (count === 0) return result;
   const raised = Buffer.concat(
     [term, vote, commit + BigInt(count)].map((one, at) => encodeInteger(at + 1, one)),
   );
@@ -74,7 +77,7 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
   } finally {
     await file.close();
   }
-  return count;
+  return result;
 }
 
 interface LogEnd {

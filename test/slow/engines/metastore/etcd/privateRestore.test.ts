@@ -116,10 +116,11 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
 
   it.each([
     { keys: ['/theirs/a', '/theirs/b'], kept: 2 },
+    { keys: ['/theirs/a', '/theirs/b'], kept: 2, isRunning: true },
     { keys: ['/theirs/a', '/ours/logs/1', '/theirs/b'], kept: 1 },
   ])(
-    'keeps the last writes in the log of a killed member, up to one of a register: $keys',
-    async ({ keys, kept }) => {
+    'keeps the last writes in the log of a survivor, up to one of a register: %j',
+    async ({ keys, kept, isRunning }) => {
       // With a long election timeout, the leader keeps logging writes although its peers are gone.
       const etcd = await Etcd.start({ flags: ['--election-timeout=5000'] });
       onTestFinished(() => etcd.stop());
@@ -134,12 +135,16 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
         etcd.call('/v3/kv/put', { key: base64(key) }, etcd.endpointOf(name)).catch(() => undefined);
         await expect.poll(async () => (await readFile(log)).includes(key), { interval: 10 }).toBe(true);
       }
-      await etcd.kill(name);
+      if (!isRunning) await etcd.kill(name);
+      const dataDir = etcd.dataDirOf(name);
       const admin = await openAdmin(etcd, {
-        members: [{ name, clientUrl: etcd.endpointOf(name), peerUrl: etcd.peerOf(name) }],
+        members: [{ name, clientUrl: etcd.endpointOf(name), peerUrl: etcd.peerOf(name), dataDir }],
+        localRunDir: etcd.dir,
       });
-      const copy = await admin.read({ origin: 'data directory', name: etcd.dataDirOf(name) }, RUN);
+      const source = isRunning ? { origin: 'member', name } : { origin: 'data directory', name: dataDir };
+      const copy = await admin.read(source, RUN);
       expect(copy).toMatchObject({ sound: true, otherKeys: kept });
+      expect(copy.logTail.unconfirmed).toBeGreaterThanOrEqual(kept);
     },
     120_000,
   );
