@@ -94,8 +94,8 @@ function fromPort(error: PortError): DrError {
   const code = codeOf(error);
   return new DrError(code, {
     message: `${error.message}. ${describeEffect(error)}`,
-    ...(error.hint !== undefined && { hint: error.hint }),
     ...(code === 'E_CORRUPT' && originOf(error) === 'metaStore' && { hint: REGISTER_DAMAGED }),
+    ...(error.hint !== undefined && { hint: error.hint }),
     context: { subject: error.subject, failure: error.failure },
     cause: error,
   });

@@ -31,6 +31,12 @@ test.each(CASES)(
   },
 );
 
+test('keeps the advice of a MetaStore that reports damage', async () => {
+  const error = new PortError('corrupt', { subject: 'etcd get', message: 'no version', hint: 'Delete it.' });
+  const store = from('metaStore', { get: () => Promise.reject(error) });
+  expect(await store.get().catch(toDrError)).toMatchObject({ code: 'E_CORRUPT', hint: 'Delete it.' });
+});
+
 test('a wrapped port keeps its private state', async () => {
   class Counter {
     #count = 0;
