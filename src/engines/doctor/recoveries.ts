@@ -9,6 +9,8 @@ import type { AnyConnection } from '../clusters/connection.ts';
 import type { Drivers } from '../clusters/drivers.ts';
 import { requireMembers } from '../clusters/members.ts';
 import type { MetaStoreAdmin } from '../metastore/admin.ts';
+import { describeVoter } from '../metastore/memberList/memberList.ts';
+import { listOtherVoters } from '../metastore/unlistedMembers.ts';
 import type { RestateConnection } from '../restate/connection.ts';
 import { checkMemberHosts } from './members.ts';
 import { type DoctorCheck, failed, passed, preventing, type Recovery, warned } from './result.ts';
@@ -48,7 +50,7 @@ async function checkNewCluster(
     if (admin === undefined) return [];
     const programs = `Programs for a private ${metaStoreTraits(admin.kind).product}`;
     const [members, hosts, installed] = await Promise.all([
-      comparing.then((comparison) => judgeMembers(comparison, admin)),
+      comparing.then((comparison) => judgeMembers(config, comparison, admin)),
       checkMemberHosts(config, async () => admin),
       runCheck(programs, async () => passed(programs, await admin.checkPrograms())),
     ]);
@@ -62,13 +64,24 @@ async function checkNewCluster(
 }
 
 /** Nothing else uses the members' addresses before a recovery, so a mistake in them would go unnoticed. */
-function judgeMembers(
+export async function judgeMembers(
+  { metaStore }: AnyConfig,
   { differences, failure }: Comparison,
-  admin: Pick<MetaStoreAdmin, 'kind' | 'members'>,
-): DoctorCheck {
+  admin: Pick<MetaStoreAdmin, 'kind' | 'members' | 'inspectHosts'>,
+): Promise<DoctorCheck> {
   const messages = differences.flatMap(({ subject, message }) => (subject === 'members' ? message : []));
   if (messages.length > 0) return failed(MEMBERS, messages.join(' '));
   if (failure !== undefined) return describeFailure(MEMBERS, failure);
+  // After an ensemble has grown by restarts, its first server may still publish the old list.
+  const hosts = admin.kind === 'zookeeper' ? await admin.inspectHosts() : [];
+  const inSettings = hosts.map(({ voters = [] }) => voters);
+  const others = listOtherVoters({ metaStore, record: undefined }, inSettings).map(describeVoter);
+  if (others.length > 0)
+    return failed(
+      MEMBERS,
+      `The servers' settings list ${listed(others)}, but the configuration does not. ` +
+        'Add every server to `metaStore.url` and `metaStore.members`.',
+    );
   const { product } = metaStoreTraits(admin.kind);
   return passed(MEMBERS, `${listed(admin.members.map(({ name }) => name))}; ${product} has no other voter`);
 }
