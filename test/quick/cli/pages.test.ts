@@ -30,12 +30,13 @@ describe('an HTML page', () => {
   });
 
   it('escapes arbitrary text', () => {
-    const known = new Set(plain);
+    // The page itself marks code, and the places where a long word may break.
+    const known = new Set([...plain, '<code', '</code', '<wbr']);
     fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (text) => {
         expect(tagsOf(assessmentPage(saying(text))).filter((tag) => !known.has(tag))).toEqual([]);
       }),
-      { numRuns: 200 },
+      { numRuns: 200, examples: [['\0'.repeat(6)], ['`a`']] },
     );
   });
 });
