@@ -55,17 +55,19 @@ function countRejected(copy: SurvivorCopy, other: SurvivorCopy): number {
 }
 
 /** A member without a majority may have logged acknowledged writes without learning that they were committed. */
-export function findUnreadLog(
-  { origin, name, contents }: FoundSurvivor<SurvivorCopy>,
+export function listUnreadLogs(
+  survivors: readonly FoundSurvivor<SurvivorCopy>[],
   members: readonly MemberStatus[],
-): UnreadData | undefined {
-  const isAlone = origin === 'member' && members.some((one) => one.name === name && one.state === 'alone');
-  if (!isAlone || contents?.engine !== 'etcd' || contents.logTail || contents.otherKeys === 0)
-    return undefined;
-  const problem =
-    `${name} was read through its address, which hides the last writes of other applications in its log. ` +
-    'To keep them, stop it, and pass a copy of its data directory with --data-dir.';
-  return { name, problem };
+): UnreadData[] {
+  if (!survivors.some(({ contents }) => contents?.otherKeys)) return [];
+  return survivors.flatMap(({ origin, name, contents }) => {
+    const isAlone = origin === 'member' && members.some((one) => one.name === name && one.state === 'alone');
+    if (!isAlone || contents?.engine !== 'etcd' || contents.logTail) return [];
+    const problem =
+      `${name} was read through its address, which hides the last writes of other applications in its log. ` +
+      'To keep them, stop it, and pass a copy of its data directory with --data-dir.';
+    return { name, problem };
+  });
 }
 
 /** Whether the histories have different writes at one revision. */

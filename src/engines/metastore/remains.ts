@@ -9,7 +9,7 @@ import {
   type SurvivorCopy,
   type SurvivorSource,
 } from './admin.ts';
-import { byProgress, describeDifferences, findUnreadLog, hasOwnWrites } from './compareSurvivors.ts';
+import { byProgress, describeDifferences, hasOwnWrites, listUnreadLogs } from './compareSurvivors.ts';
 import { hasLostOnlyRegisters } from './deletedRegisters.ts';
 import { assertMajorityAgrees, describeDiverged } from './etcd/diverged.ts';
 import type { Closable } from './etcd/options.ts';
@@ -154,7 +154,7 @@ export async function inspectRemains<Registers extends Closable, Contents extend
 
 /** A copy of a member without a vote may be outdated, so only the operator can say that nothing is left on it. */
 async function listUnread<Registers, Contents extends SurvivorCopy>(
-  { admin, rules, given, members, known }: Context<Registers, Contents>,
+  { admin, rules, given, members, known, replace }: Context<Registers, Contents>,
   { survivors, chosen, hosts }: Pick<MetaStoreRemains<Contents>, 'survivors' | 'chosen' | 'hosts'>,
 ): Promise<Pick<MetaStoreRemains<Contents>, 'unread' | 'otherVoters'>> {
   const copies = survivors
@@ -180,9 +180,9 @@ async function listUnread<Registers, Contents extends SurvivorCopy>(
   // ZooKeeper saves its member list only with a snapshot, so the settings may be newer.
   const inSettings = hosts.map(({ voters = [] }) => voters);
   const all = [...lists, ...inSettings];
-  const log = (chosen && findUnreadLog(chosen, members)) ?? [];
+  const logs = listUnreadLogs(survivors, members).filter(({ name }) => !replace.includes(name));
   return {
-    unread: [...copies.concat(log), ...unconfigured, ...(known ? listUnlistedVoters(known, all) : [])],
+    unread: [...copies, ...logs, ...unconfigured, ...(known ? listUnlistedVoters(known, all) : [])],
     otherVoters: known ? listOtherVoters(known, all) : [],
   };
 }

@@ -50,7 +50,8 @@ export const ETCD_ON_HOST: MemberProduct<EtcdMemberConfig> = {
 
 /**
  * A member that has started, but was never written to, has a small database at revision 0. The status is read
- * from a copy, because a running member locks its database.
+ * from a copy, because a running member locks its database. Other data is identified by the last file of its log,
+ * because members with the same database may have logged different writes.
  */
 function findData({ programDir = '/usr/local/bin' }: Partial<MemberLayout>): string[] {
   const status = 'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot status "$copy" 2>/dev/null';
@@ -62,6 +63,7 @@ function findData({ programDir = '/usr/local/bin' }: Partial<MemberLayout>): str
     `! ${status} | grep -q "^[0-9a-f]*, 0," || file=`,
     'rm "$copy"',
     'fi',
+    `for wal in "\${logs:-$data/member/wal}"/*.wal; do [ -z "$file" ] || [ ! -f "$wal" ] || file=$wal; done`,
   ];
 }
 

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { join } from 'node:path';
 import { exists } from '../../../system/durableFile.ts';
 import type { SurvivorSource } from '../admin.ts';
+import { listLogFiles } from '../etcd/private/logTail.ts';
 import { listStateFiles } from '../zookeeper/dataDirectory.ts';
 
 /** The start of the file's SHA-256. It detects mistakes, and is short enough for a pasted command. */
@@ -14,8 +14,8 @@ export async function digestFile(path: string): Promise<string> {
 
 /** Digests the file of a copy that `MemberProduct.findData` would choose on the host that it came from. */
 export async function digestData({ origin, name }: SurvivorSource): Promise<string[]> {
-  const database = origin === 'snapshot' ? name : join(name, 'member/snap/db');
-  if (await exists(database)) return [await digestFile(database)];
+  const ofEtcd = origin === 'snapshot' ? name : (await listLogFiles(name)).at(-1);
+  if (ofEtcd !== undefined && (await exists(ofEtcd))) return [await digestFile(ofEtcd)];
   const files = await listStateFiles(name);
   const newest = files.findLast(({ kind }) => kind === 'log') ?? files.at(-1);
   return newest === undefined ? [] : [await digestFile(newest.path)];

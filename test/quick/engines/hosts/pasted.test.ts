@@ -64,7 +64,7 @@ async function paste(
 
 describe.runIf(process.platform === 'linux')('a pasted line', () => {
   describe.each([
-    ['etcd', 'data/member/wal/0.wal', 'data/member/snap/db'],
+    ['etcd', 'data/member/snap/db', 'data/member/wal/0.wal'],
     ['zookeeper', 'data/version-2/log.f00000001', 'data/version-2/log.1000000001'],
   ] as const)('for %s', (product, otherFile, newestFile) => {
     test('replaces a member without data, unless the plan has read data from it', async () => {
@@ -73,7 +73,7 @@ describe.runIf(process.platform === 'linux')('a pasted line', () => {
     });
 
     test('sets unknown data aside only with the consent that it names', async () => {
-      await put(otherFile, 'x'.repeat(1_000));
+      await put(newestFile, 'x'.repeat(1_000));
       const [consent] = /export \S+/.exec(await paste(product, {}, 'export SET_ASIDE=m2')) ?? [];
       expect(consent).toBe('export SET_ASIDE=m1');
       expect(await paste(product, {}, consent)).toBe('');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { byProgress, findUnreadLog } from '../../../../src/engines/metastore/compareSurvivors.ts';
+import { byProgress, listUnreadLogs } from '../../../../src/engines/metastore/compareSurvivors.ts';
 
 const copy = (checksums: number[], logTail?: { term: number; unconfirmed: number }) => ({
   revision: String(checksums.length),
@@ -24,13 +24,17 @@ test.each([
   expect([byProgress(deposed, other), byProgress(other, deposed)].map(Math.sign)).toEqual([1, -1]);
 });
 
-test("asks for a copy of the directory only if a snapshot may hide other applications' writes", () => {
-  const find = (contents: object, state = 'alone') =>
-    findUnreadLog({ origin: 'member', name: 'm2', contents: { engine: 'etcd', otherKeys: 1, ...contents } }, [
-      { name: 'm2', state },
-    ]);
-  expect(find({}).problem).toContain('--data-dir');
-  expect(find({}, 'serves')).toBeUndefined();
-  expect(find({ otherKeys: 0 })).toBeUndefined();
-  expect(find({ logTail: { term: 2, unconfirmed: 0 } })).toBeUndefined();
+test("asks for the directory of every member whose snapshot may hide other applications' writes", () => {
+  const list = (first: object, state = 'alone') =>
+    listUnreadLogs(
+      [
+        { origin: 'member', name: 'm1', contents: { engine: 'etcd', otherKeys: 1, ...first } },
+        { origin: 'member', name: 'm2', contents: { engine: 'etcd', otherKeys: 0 } },
+      ],
+      ['m1', 'm2'].map((name) => ({ name, state })),
+    ).map(({ name }) => name);
+  expect(list({})).toEqual(['m1', 'm2']);
+  expect(list({ logTail: { term: 2, unconfirmed: 0 } })).toEqual(['m2']);
+  expect(list({}, 'serves')).toEqual([]);
+  expect(list({ otherKeys: 0 })).toEqual([]);
 });

@@ -32,8 +32,6 @@ const NORMAL_ENTRY = 0n;
  * takes a survivor's registers as evidence, so they must have been committed. A damaged log is left for etcd to report.
  */
 export async function commitTail(dataDir: string, registerMark: string): Promise<LogTail | undefined> {
-  const dir = join(dataDir, 'member', 'wal');
-  const names = (await readdir(dir).catch(() => [])).filter((name) => name.endsWith('.wal')).sort();
   let state: RaftState | undefined;
   const tail: TailEntry[] = [];
   let lastCommitted: TailEntry | undefined;
@@ -54,7 +52,7 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
   };
   let end: (LogEnd & { readonly path: string }) | undefined;
   // The tail may have begun before the last file.
-  for (const path of names.slice(-2).map((name) => join(dir, name))) {
+  for (const path of (await listLogFiles(dataDir)).slice(-2)) {
     const found = readRecords(await readBytes(path), onRecord);
     if (found === undefined) return undefined;
     end = { ...found, path };
@@ -78,6 +76,13 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
     await file.close();
   }
   return result;
+}
+
+/** Returns the paths in the order in which the files were written. */
+export async function listLogFiles(dataDir: string): Promise<string[]> {
+  const dir = join(dataDir, 'member', 'wal');
+  const names = (await readdir(dir).catch(() => [])).filter((name) => name.endsWith('.wal'));
+  return names.sort().map((name) => join(dir, name));
 }
 
 interface LogEnd {
