@@ -43,7 +43,10 @@ function lostMajority(product: 'etcd' | 'zookeeper', access: 'ssh' | 'pasted'): 
           [WHERE_IS_THE_COPY, '/root/m2'],
           [/Where on this machine is a snapshot/, ''],
         ],
-        chores: [[WHERE_IS_THE_COPY, () => site.admin.run(copy)]],
+        chores: [
+          [/Stop m2 before you copy/, () => survivor.run('systemctl stop etcd')],
+          [WHERE_IS_THE_COPY, () => site.admin.run(copy)],
+        ],
         consents: DESTROYED,
       });
       expect(operator.transcript.includes('On the host of ')).toBe(access === 'pasted');

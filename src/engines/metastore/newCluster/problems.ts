@@ -1,7 +1,7 @@
 import { shellText } from '../../../core/commandLine.ts';
 import { metaStoreTraits } from '../../../core/metaStoreKinds.ts';
 import type { MissingInput } from '../../../core/missingInput.ts';
-import { inflect, listOf, plural } from '../../../core/text.ts';
+import { inflect, listed, listOf, plural } from '../../../core/text.ts';
 import type { MemberHost } from '../admin.ts';
 import type { NewMetaStore, PlannedHost } from './schema.ts';
 
@@ -97,8 +97,19 @@ function askForData(made: NewMetaStore): string | undefined {
   );
 }
 
-/** The copies that the operator may have, if the plan has found no data on the members' hosts. */
+const WHERE_IS_THE_COPY = "Where on this machine is a copy of a surviving member's data directory?";
+
+/** The copies that the operator may have, if the plan could not read the data on the members' hosts. */
 export function listMissingCopies(made: NewMetaStore, isRefilled = false): MissingInput[] {
+  const running = made.members.filter(({ name }) => made.unread?.some((one) => one.name === name));
+  if (running.length > 0)
+    return [
+      {
+        flag: '--data-dir',
+        question: `Stop ${listed(running.map(({ name }) => name))} before you copy. ${WHERE_IS_THE_COPY}`,
+        ifOmitted: 'Without a copy, the last writes of other applications may be lost.',
+      },
+    ];
   const lacksOldData = made.start === 'empty' || isRefilled;
   if (!lacksOldData) return [];
   if (made.hosts === undefined) return [];
@@ -106,7 +117,7 @@ export function listMissingCopies(made: NewMetaStore, isRefilled = false): Missi
   return listOf(
     listUninspected(made).length > 0 && {
       flag: '--data-dir',
-      question: "Where on this machine is a copy of a surviving member's data directory?",
+      question: WHERE_IS_THE_COPY,
       ifOmitted,
     },
     { flag: '--snapshot', question: 'Where on this machine is a snapshot of the old MetaStore?', ifOmitted },
