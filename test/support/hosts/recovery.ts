@@ -30,9 +30,12 @@ export const withDriver: Recover = async (cluster) => {
 export const withPastedCommands: Recover = async (cluster, survivor) => {
   await cluster.configure('printed');
   const { site, hosts } = cluster.members;
-  const servesSnapshot = site.survivor === 'runs' && !['init script', 'own unit'].includes(site.settings);
-  const copy = servesSnapshot ? [] : await copyByHand(cluster, survivor);
-  return await runAndPaste(cluster, hosts, [...FORCE, ...copy]);
+  const isEtcd = !['init script', 'own unit'].includes(site.settings);
+  const servesSnapshot = isEtcd && site.survivor === 'runs';
+  // A restarted etcd keeps logging elections, so its host would not recognise the copy.
+  if (isEtcd && !servesSnapshot) await survivor.run(`systemctl stop ${site.unit}`);
+  const flags = servesSnapshot ? ['--set-aside', survivor.name] : await copyByHand(cluster, survivor);
+  return await runAndPaste(cluster, hosts, [...FORCE, ...flags]);
 };
 
 /**

@@ -107,7 +107,9 @@ function describeHost(
   const isChanged = founders.includes(name) || additions.includes(name);
   // A ZooKeeper server without a quorum joins the new ensemble by itself, and drops its own data.
   const losesData = isChanged || (engine === 'zookeeper' && start !== 'running' && member.state === 'alone');
-  const isGivenUp = replace.includes(name) || setAside.includes(name);
+  // The host of a running survivor must still show that its data is in the expected directory.
+  const isReadLive = engine === 'etcd' && member.state === 'alone' && data.kind === 'read' && !data.isUnique;
+  const isGivenUp = replace.includes(name) || (setAside.includes(name) && !isReadLive);
   return {
     name,
     state,

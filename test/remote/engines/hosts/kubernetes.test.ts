@@ -175,7 +175,7 @@ describeWith(['remote', 'etcd', 'etcdctl'], 'etcd in a StatefulSet', () => {
       for (const member of config.metaStore.members) Object.assign(member, directories);
       await writeFile(sandbox.file('pasted.yaml'), stringify(config));
       return await runWithOperator(
-        [...FORCE, '--config', sandbox.file('pasted.yaml')],
+        [...FORCE, '--set-aside', 'etcd-1', '--config', sandbox.file('pasted.yaml')],
         plane.env,
         (_, block) => output('bash', ['-c', block], plane.env),
       );

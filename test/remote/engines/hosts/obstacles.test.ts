@@ -226,7 +226,13 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
       await cluster.configure('printed');
       await loseTwoDisks();
       const inode = (host: Host) => host.run(`stat -c %i ${SITE.dataDir}/member`);
-      const { code, stderr } = await runAndPaste(cluster, [m1, m2, m3], FORCE, async (host, block) => {
+      const refused = await run(cluster, FORCE);
+      expect([refused.code, refused.stdout + refused.stderr]).toEqual([
+        4,
+        expect.stringContaining('--set-aside m1'),
+      ]);
+      const force = [...FORCE, '--set-aside', 'm1'];
+      const { code, stderr } = await runAndPaste(cluster, [m1, m2, m3], force, async (host, block) => {
         if (host === m1) {
           const old = await inode(m1);
           await m1.write('/root/recovered.db', 'from an earlier recovery');
