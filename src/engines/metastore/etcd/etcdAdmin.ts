@@ -88,8 +88,9 @@ export class EtcdAdmin<Registers extends Closable, Held extends object>
   constructor(options: EtcdAdminOptions, engine: Engine<Registers, Held>, kind: 'etcd' | 'file') {
     this.kind = kind;
     this.members = options.members;
-    const registerMark = engine.prefix === undefined ? VERSION_SUFFIX : `${engine.prefix}/`;
-    this.#options = { ...options, registerMark, chooseEtcd: (version) => this.#chooseEtcd(version) };
+    const isRegisterKey = (key: string): boolean =>
+      engine.prefix === undefined ? key.endsWith(VERSION_SUFFIX) : key.startsWith(`${engine.prefix}/`);
+    this.#options = { ...options, isRegisterKey, chooseEtcd: (version) => this.#chooseEtcd(version) };
     this.#engine = engine;
     this.#work = new WorkDir(options);
     this.#calls = new EtcdCalls((endpoint) => options.openGateway(endpoint));

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { crc32c } from '@node-rs/crc32';
-import { encodeInteger } from './protobuf.ts';
+import { encodeBytes, encodeInteger } from './protobuf.ts';
 
 /** The two parts of etcd's internal formats that a recovery depends on. */
 
@@ -59,7 +59,7 @@ export function decodeClusterId(head: Buffer): string | undefined {
 
 /** A record is padded to eight bytes. It follows its length, whose highest byte gives the padding. */
 export function frame(type: bigint, checksum: number, data?: Buffer): Buffer {
-  const payload = data === undefined ? [] : [Buffer.of((3 << 3) | 2, data.length), data];
+  const payload = data === undefined ? [] : [encodeBytes(3, data)];
   const record = Buffer.concat([encodeInteger(1, type), encodeInteger(2, BigInt(checksum)), ...payload]);
   const padding = -record.length & 7;
   const length = Buffer.alloc(8);

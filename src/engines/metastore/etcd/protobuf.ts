@@ -2,9 +2,14 @@
 
 export type Fields = ReadonlyMap<number, bigint | Buffer>;
 
-/** Returns the fields by their numbers. Throws `RangeError` if the message ends within a field. */
+/** Returns the last field with each number. Throws `RangeError` if the message ends within a field. */
 export function decodeFields(message: Buffer): Fields {
-  const fields = new Map<number, bigint | Buffer>();
+  return new Map(listFields(message));
+}
+
+/** Returns each field with its number, including repeated ones. */
+export function listFields(message: Buffer): [number, bigint | Buffer][] {
+  const fields: [number, bigint | Buffer][] = [];
   let offset = 0;
   const readInteger = (): bigint => {
     for (let value = 0n, shift = 0n; ; shift += 7n) {
@@ -18,7 +23,7 @@ export function decodeFields(message: Buffer): Fields {
     const value = readInteger();
     const end = tag % 8 === 0 ? offset : offset + Number(value);
     if (end > message.length) throw new RangeError('the message ends within a field');
-    fields.set(tag >> 3, tag % 8 === 0 ? value : message.subarray(offset, end));
+    fields.push([tag >> 3, tag % 8 === 0 ? value : message.subarray(offset, end)]);
     offset = end;
   }
   return fields;
@@ -39,4 +44,10 @@ export function encodeInteger(number: number, value: bigint): Buffer {
   let rest = value;
   for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
   return Buffer.from([...bytes, Number(rest)]);
+}
+
+export function encodeBytes(number: number, value: Buffer): Buffer {
+  const head = encodeInteger(number, BigInt(value.length));
+  head[0] = (number << 3) | 2;
+  return Buffer.concat([head, value]);
 }

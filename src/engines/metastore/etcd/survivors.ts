@@ -35,8 +35,8 @@ import { type PrivateContext, withIsolated } from './private/server.ts';
 import { checkSnapshotFile, hasChecksum, restoreSnapshot, saveSnapshot } from './private/snapshots.ts';
 
 export interface CopyContext extends EtcdAdminOptions {
-  /** A text that every write of a register contains. */
-  readonly registerMark: string;
+  /** Every write of a register includes such a key. */
+  isRegisterKey(key: string): boolean;
   /** Chooses the etcd on this machine that can open data of this version. */
   chooseEtcd(dataVersion?: string): Promise<PrivateContext>;
 }
@@ -132,7 +132,7 @@ async function saveDirectory(
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
   const { version, learners, voters }: Recorded = summary instanceof Error ? {} : summary;
   const context = await options.chooseEtcd(version);
-  const logTail = await commitTail(dataDir, options.registerMark);
+  const logTail = await commitTail(dataDir, options.isRegisterKey);
   const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
     saveServer(context, clientUrl, dir, { version, learners, voters, logTail }),
   ).catch(async (error: unknown) => {

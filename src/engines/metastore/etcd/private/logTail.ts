@@ -5,7 +5,7 @@ import { openForAppending } from '../../../../system/durableFile.ts';
 import { readBytes } from '../../../../system/input.ts';
 import type { LogTail } from '../../admin.ts';
 import { frame, RECORD } from '../identity.ts';
-import { bytesIn, decodeFields, encodeInteger, type Fields, integerIn } from '../protobuf.ts';
+import { bytesIn, decodeFields, encodeInteger, type Fields, integerIn, listFields } from '../protobuf.ts';
 
 /**
  * etcd flushes an entry before the write is acknowledged, but records its commit only with a later entry. A forced
@@ -21,17 +21,20 @@ interface RaftState {
 interface TailEntry {
   readonly index: bigint;
   readonly term: bigint;
-  readonly isForeign: boolean;
+  readonly record: Buffer;
 }
 
 const NORMAL_ENTRY = 0n;
 
 /**
- * Marks the last entries of a copied data directory as committed, as the member would if it were elected.
- * It stops before a change of the members, and before an entry that contains `registerMark`: a rebuild
- * takes a survivor's registers as evidence, so they must have been committed. A damaged log is left for etcd to report.
+ * Marks the last entries of a copied data directory as committed, as the member would if it were elected. Entries
+ * that change the members or a register are emptied, because a rebuild takes a survivor's registers as evidence.
+ * A damaged log is left for etcd to report.
  */
-export async function commitTail(dataDir: string, registerMark: string): Promise<LogTail | undefined> {
+export async function commitTail(
+  dataDir: string,
+  isRegisterKey: (key: string) => boolean,
+): Promise<LogTail | undefined> {
   let state: RaftState | undefined;
   const tail: TailEntry[] = [];
   let lastCommitted: TailEntry | undefined;
@@ -47,8 +50,7 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
     }
     // A new leader overwrites the entries that it does not have.
     while ((tail.at(-1)?.index ?? 0n) >= third) tail.pop();
-    const isForeign = first === NORMAL_ENTRY && !bytesIn(fields, 4).includes(registerMark);
-    tail.push({ index: third, term: second, isForeign });
+    tail.push({ index: third, term: second, record: data });
   };
   let end: (LogEnd & { readonly path: string }) | undefined;
   // The tail may have begun before the last file.
@@ -58,24 +60,65 @@ export async function commitTail(dataDir: string, registerMark: string): Promise
     end = { ...found, path };
   }
   if (end === undefined || state === undefined) return undefined;
-  const { term, vote, commit } = state;
-  const barrier = tail.findIndex(
-    (entry, at) => !entry.isForeign || entry.term > term || entry.index !== commit + BigInt(at + 1),
+  const { vote, commit } = state;
+  const entries = tail[0]?.index === commit + 1n ? tail : [];
+  const last = entries.at(-1);
+  if (last === undefined) return { unconfirmed: 0, term: Number(lastCommitted?.term ?? state.term) };
+  const raised = [last.term > state.term ? last.term : state.term, vote, last.index];
+  // An entry that is appended again replaces the earlier one with its index.
+  const records = entries.map(({ index, term, record }): [bigint, Buffer] => [
+    RECORD.entry,
+    isForeign(record, isRegisterKey) ? record : encodeIntegers([NORMAL_ENTRY, term, index]),
+  ]);
+  await appendRecords(end, [...records, [RECORD.state, encodeIntegers(raised)]]);
+  return { unconfirmed: entries.length, term: Number(last.term) };
+}
+
+function encodeIntegers(values: readonly bigint[]): Buffer {
+  return Buffer.concat(values.map((one, at) => encodeInteger(at + 1, one)));
+}
+
+function isForeign(entry: Buffer, isRegisterKey: (key: string) => boolean): boolean {
+  const fields = decodeFields(entry);
+  if (integerIn(fields, 1) !== NORMAL_ENTRY) return false;
+  const request = tryDecode(bytesIn(fields, 4));
+  const keys = [REQUEST.put, REQUEST.deletion].map((one) => readKey(bytesIn(request, one)));
+  return ![...keys, ...listWrittenKeys(bytesIn(request, REQUEST.transaction))].some(isRegisterKey);
+}
+
+/** The field numbers in `InternalRaftRequest`, `TxnRequest` and `RequestOp`. */
+const REQUEST = { put: 4, deletion: 5, transaction: 6 } as const;
+const BRANCHES = [2, 3];
+const WRITES = [2, 3];
+
+function listWrittenKeys(transaction: Buffer): string[] {
+  return tryList(transaction).flatMap(([number, operation]) =>
+    BRANCHES.includes(number) && typeof operation === 'object'
+      ? WRITES.map((one) => readKey(bytesIn(tryDecode(operation), one)))
+      : [],
   );
-  const count = barrier < 0 ? tail.length : barrier;
-  const result = { unconfirmed: count, term: Number((tail[count - 1] ?? lastCommitted)?.term ?? term) };
-  if (count === 0) return result;
-  const raised = Buffer.concat(
-    [term, vote, commit + BigInt(count)].map((one, at) => encodeInteger(at + 1, one)),
-  );
-  const file = await openForAppending(end.path);
+}
+
+function readKey(write: Buffer): string {
+  return bytesIn(tryDecode(write), 1).toString();
+}
+
+async function appendRecords(
+  { path, offset, checksum }: LogEnd & { readonly path: string },
+  records: readonly [type: bigint, data: Buffer][],
+): Promise<void> {
+  let sum = checksum;
+  const frames = records.map(([type, data]) => {
+    sum = crc32c(data, sum);
+    return frame(type, sum, data);
+  });
+  const file = await openForAppending(path);
   try {
-    await file.truncate(end.offset);
-    await file.appendFile(frame(RECORD.state, crc32c(raised, end.checksum), raised));
+    await file.truncate(offset);
+    await file.appendFile(Buffer.concat(frames));
   } finally {
     await file.close();
   }
-  return result;
 }
 
 /** Returns the paths in the order in which the files were written. */
@@ -111,10 +154,15 @@ function readRecords(file: Buffer, onRecord: (type: bigint, data: Buffer) => voi
   return { offset, checksum };
 }
 
-function tryDecode(record: Buffer): Fields {
+function tryDecode(message: Buffer): Fields {
+  return new Map(tryList(message));
+}
+
+/** A torn record or a request of the v2 API is no message of the expected type. */
+function tryList(message: Buffer): ReturnType<typeof listFields> {
   try {
-    return decodeFields(record);
+    return listFields(message);
   } catch {
-    return new Map();
+    return [];
   }
 }

@@ -117,10 +117,11 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
   it.each([
     { keys: ['/theirs/a', '/theirs/b'], kept: 2 },
     { keys: ['/theirs/a', '/theirs/b'], kept: 2, isRunning: true },
-    { keys: ['/theirs/a', '/ours/logs/1', '/theirs/b'], kept: 1 },
+    { keys: ['/theirs/a', '/ours/logs/1', '/theirs/b'], kept: 2 },
+    { keys: ['/ours/logs/1', '/theirs/about/ours/logs'], kept: 1, isTransaction: true },
   ])(
-    'keeps the last writes in the log of a survivor, up to one of a register: %j',
-    async ({ keys, kept, isRunning }) => {
+    'keeps the last writes in the log of a survivor, except those of registers: %j',
+    async ({ keys, kept, isRunning, isTransaction }) => {
       // With a long election timeout, the leader keeps logging writes although its peers are gone.
       const etcd = await Etcd.start({ flags: ['--election-timeout=5000'] });
       onTestFinished(() => etcd.stop());
@@ -132,7 +133,9 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
       await etcd.kill(...names.filter((one) => one !== name));
       const log = join(etcd.dataDirOf(name), 'member', 'wal', FIRST_WAL_FILE);
       for (const key of keys) {
-        etcd.call('/v3/kv/put', { key: base64(key) }, etcd.endpointOf(name)).catch(() => undefined);
+        const put = { key: base64(key), value: base64('x'.repeat(300)) };
+        const [path, body] = isTransaction ? ['txn', { success: [{ request_put: put }] }] : ['put', put];
+        etcd.call(`/v3/kv/${path}`, body, etcd.endpointOf(name)).catch(() => undefined);
         await expect.poll(async () => (await readFile(log)).includes(key), { interval: 10 }).toBe(true);
       }
       if (!isRunning) await etcd.kill(name);
@@ -144,6 +147,7 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
       const source = isRunning ? { origin: 'member', name } : { origin: 'data directory', name: dataDir };
       const copy = await admin.read(source, RUN);
       expect(copy).toMatchObject({ sound: true, otherKeys: kept });
+      expect(copy.revision).toBe(String(1 + kept));
       expect(copy.logTail.unconfirmed).toBeGreaterThanOrEqual(kept);
     },
     120_000,
