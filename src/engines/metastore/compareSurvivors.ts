@@ -54,18 +54,20 @@ function countRejected(copy: SurvivorCopy, other: SurvivorCopy): number {
   return isSuperseded ? logTail.unconfirmed : 0;
 }
 
-/** A member without a majority may have logged acknowledged writes without learning that they were committed. */
+/**
+ * A member without a majority may have logged acknowledged writes without learning that they were committed. These
+ * may be the only keys of their application, so its snapshot cannot show that no other application uses it.
+ */
 export function listUnreadLogs(
   survivors: readonly FoundSurvivor<SurvivorCopy>[],
   members: readonly MemberStatus[],
 ): UnreadData[] {
-  if (!survivors.some(({ contents }) => contents?.otherKeys)) return [];
   return survivors.flatMap(({ origin, name, contents }) => {
     const isAlone = origin === 'member' && members.some((one) => one.name === name && one.state === 'alone');
     if (!isAlone || contents?.engine !== 'etcd' || contents.logTail) return [];
     const problem =
-      `${name} was read through its address, which hides the last writes of other applications in its log. ` +
-      'To keep them, stop it, and pass a copy of its data directory with --data-dir.';
+      `${name} was read through its address, which hides the last writes in its log. ` +
+      'If other applications use this etcd, stop it, and pass a copy of its data directory with --data-dir.';
     return { name, problem };
   });
 }
@@ -91,10 +93,14 @@ export function describeDifferences(
     const keys = (contents && kept && listDifferingKeys(contents, kept)?.sort(ascending)) ?? [];
     if (keys.length === 0) return [];
     const named = keys.slice(0, MOST_NAMED).map((key) => JSON.stringify(key));
+    const cause =
+      contents && kept && countRejected(contents, kept) > 0
+        ? `Its log ends with writes that it never saw committed, and ${chosen} has followed a later leader.`
+        : `That is normal if ${name} lagged.`;
     return (
       `${name} holds ${plural(keys.length, 'key')} of other applications that ${chosen} lacks or has changed ` +
-      `(${listOf(...named, keys.length > MOST_NAMED && 'and others').join(', ')}). That is normal if ${name} ` +
-      `lagged. If ${chosen} has missed writes or has run on its own, add \`--replace\` with its member's name.`
+      `(${listOf(...named, keys.length > MOST_NAMED && 'and others').join(', ')}). ${cause} ` +
+      `If ${chosen} has missed writes or has run on its own, add \`--replace\` with its member's name.`
     );
   });
 }

@@ -59,12 +59,16 @@ function listKeptHosts({ hosts = [], serving }: NewMetaStore): MemberHost[] {
 }
 
 function describeNotRestored(
-  { members }: NewMetaStore,
+  { members, survivors }: NewMetaStore,
   { name, otherKeys }: NewMetaStore['survivors'][number],
 ): string {
+  const notRestored = `${name} holds ${plural(otherKeys, 'key')} of other applications, but is not restored`;
+  const chosen = survivors.find((one) => one.chosen && one.origin !== 'member');
+  if (chosen !== undefined)
+    return `${notRestored}, because ${chosen.name} is newer. To restore it instead, omit ${chosen.name}.`;
   const replaceAll = shellText(['--replace', members.map((member) => member.name).join(',')]);
   return (
-    `${name} holds ${plural(otherKeys, 'key')} of other applications, but is not restored, because the ` +
+    `${notRestored}, because the ` +
     `MetaStore has other data. To restore it instead, stop all members and add \`${replaceAll}\`.`
   );
 }
@@ -107,7 +111,8 @@ export function listMissingCopies(made: NewMetaStore, isRefilled = false): Missi
       {
         flag: '--data-dir',
         question: `Stop ${listed(running.map(({ name }) => name))} before you copy. ${WHERE_IS_THE_COPY}`,
-        ifOmitted: 'Without a copy, the last writes of other applications may be lost.',
+        ifOmitted:
+          'You need no copy if no other application uses this etcd. Otherwise its last writes may be lost.',
       },
     ];
   const lacksOldData = made.start === 'empty' || isRefilled;

@@ -36,5 +36,5 @@ test("asks for the directory of every member whose snapshot may hide other appli
   expect(list({})).toEqual(['m1', 'm2']);
   expect(list({ logTail: { term: 2, unconfirmed: 0 } })).toEqual(['m2']);
   expect(list({}, 'serves')).toEqual([]);
-  expect(list({ otherKeys: 0 })).toEqual([]);
+  expect(list({ otherKeys: 0 })).toEqual(['m1', 'm2']);
 });
