@@ -83,7 +83,7 @@ export async function judgeMembers(
         'Add every server to `metaStore.url` and `metaStore.members`.',
     );
   const { product } = metaStoreTraits(admin.kind);
-  return passed(MEMBERS, `${listed(admin.members.map(({ name }) => name))}; ${product} has no other voter`);
+  return passed(MEMBERS, `${listed(admin.members.map(({ name }) => name))}; ${product} lists no other voter`);
 }
 
 async function checkEtcdUser({ metaStore, timeouts }: AnyConfig): Promise<DoctorCheck[]> {

@@ -18,17 +18,37 @@ export type ServerStatus =
       readonly zxid: bigint;
     };
 
+interface CommandOptions {
+  readonly timeoutMs: number;
+  readonly tls?: ZooKeeperTls | undefined;
+}
+
 /** Asks one server for its state with the `srvr` command, which needs neither a session nor a quorum. */
-export function readServerStatus(
+export async function readServerStatus(
   server: ZooKeeperServer,
-  { timeoutMs, tls }: { readonly timeoutMs: number; readonly tls?: ZooKeeperTls | undefined },
+  options: CommandOptions,
 ): Promise<ServerStatus> {
+  const reply = await sendCommand(server, 'srvr', options);
+  return typeof reply === 'string' ? parseStatus(reply) : reply;
+}
+
+/** Returns the settings with which the server runs. They have no `server.N` line unless it allows the `conf` command. */
+export async function readServerSettings(server: ZooKeeperServer, options: CommandOptions): Promise<string> {
+  const reply = await sendCommand(server, 'conf', options);
+  return typeof reply === 'string' ? reply : '';
+}
+
+function sendCommand(
+  server: ZooKeeperServer,
+  command: string,
+  { timeoutMs, tls }: CommandOptions,
+): Promise<string | ServerStatus> {
   return new Promise((resolve) => {
     let text = '';
     let reason = 'it closed the connection without a response (one cause is the limit maxClientCnxns)';
     let refusal: string | undefined;
     let isClosedByServer = true;
-    const socket = openSocket(server, tls, () => socket.write('srvr'));
+    const socket = openSocket(server, tls, () => socket.write(command));
     const timer = setTimeout(() => socket.destroy(new Error(`no response in ${timeoutMs} ms`)), timeoutMs);
     socket.on('data', (chunk: Buffer) => {
       text = `${text}${chunk}`.slice(0, 4_096);
@@ -45,7 +65,7 @@ export function readServerStatus(
       resolve(
         text === ''
           ? { state: 'unreachable', reason, ...((refusal || expired) && { isRefused: true }) }
-          : parseStatus(text),
+          : text,
       );
     });
   });

@@ -22,7 +22,7 @@ import {
   type WriteOutcome,
   type ZnodeStat,
 } from './operations.ts';
-import { readServerStatus, type ServerStatus } from './serverStatus.ts';
+import { readServerSettings, readServerStatus, type ServerStatus } from './serverStatus.ts';
 import type { ZooKeeperTls } from './socket.ts';
 import { SplitGuard } from './splitGuard.ts';
 
@@ -176,6 +176,10 @@ export class ZooKeeperSession {
   /** Asks one server for its state, outside the session. */
   readStatus(server: ZooKeeperServer): Promise<ServerStatus> {
     return readServerStatus(server, { timeoutMs: this.#timeoutMs, tls: currentValue(this.#tls) });
+  }
+
+  readSettings(server: ZooKeeperServer): Promise<string> {
+    return readServerSettings(server, { timeoutMs: this.#timeoutMs, tls: currentValue(this.#tls) });
   }
 
   /** Asks every server of the URL for its state. */

@@ -123,3 +123,13 @@ describe('the members of ZooKeeper', () => {
     expect((await locate('zk://a.test', { 'a.test:2181': 1 }, '')).settings).toEqual({ members: [] });
   });
 });
+
+test('finds the servers that a ZooKeeper server runs with, although it still publishes an older list', async () => {
+  const lines = (...ids: number[]) => ids.map((id) => `server.${id}=h${id}:2888:3888:participant`).join('\n');
+  const { unconfigured } = await locateMembers('zk://h1/p', async ({ host }) => ({
+    myid: Number(host.slice(1)),
+    config: lines(1),
+    settings: `clientPort=2181\nmembership: \n${lines(1, 2, 3)}\nversion=0`,
+  }));
+  expect(unconfigured).toEqual(['server.2 (h2)', 'server.3 (h3)']);
+});

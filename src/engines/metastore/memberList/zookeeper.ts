@@ -21,6 +21,8 @@ import {
 export interface ServerReply {
   readonly myid: number;
   readonly config: string;
+  /** A server keeps publishing the lines of its last snapshot, so those in its settings may be newer. */
+  readonly settings?: string;
   readonly zxid?: bigint;
 }
 
@@ -43,9 +45,14 @@ export function readZooKeeperMembers(
     const session = new ZooKeeperSession({ ...options, url });
     try {
       const stored = await session.get('/zookeeper/config');
-      const [myid, status] = await Promise.all([session.readServerId(), session.readStatus(server)]);
+      const [myid, status, settings] = await Promise.all([
+        session.readServerId(),
+        session.readStatus(server),
+        session.readSettings(server),
+      ]);
       return {
         myid,
+        settings,
         config: stored?.data.toString() ?? '',
         ...(status.state === 'serving' && { zxid: status.zxid }),
       };
@@ -71,13 +78,12 @@ export async function locateMembers(
   // During a rolling restart, only some servers list the new voters.
   const participants: Participant[] = [];
   const addNew = (lines = ''): Participant[] => {
-    const added = parseParticipants(lines).filter(({ myid }) =>
-      participants.every((one) => one.myid !== myid),
-    );
-    participants.push(...added);
-    return added;
+    const known = participants.length;
+    for (const found of parseParticipants(lines))
+      if (participants.every(({ myid }) => myid !== found.myid)) participants.push(found);
+    return participants.slice(known);
   };
-  for (const reply of replies) addNew(reply?.config);
+  for (const reply of replies) addNew(`${reply?.config ?? ''}\n${reply?.settings ?? ''}`);
   const unanswered = participants.filter(
     ({ myid }) => !replies.some((one) => one?.config && one.myid === myid),
   );
