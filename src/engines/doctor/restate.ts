@@ -170,7 +170,7 @@ async function checkStore(context: RestateContext, nodes: readonly NodeEvidence[
     }
     const [diverged] = findDivergence({ members });
     if (diverged !== undefined) return failed(check, diverged.message);
-    const other = readOtherOwner(await registers.get(NODES), nodes, context);
+    const other = readOtherOwner(await registers.get(NODES), nodes, context, true);
     if (other !== undefined) return failed(check, describeOtherOwner(other, context.name));
     const [filling] = findFilling({ kind: registers.description.kind, members });
     if (filling !== undefined) return warned(check, filling.message);

@@ -146,6 +146,9 @@ export interface RestateCluster {
    */
   observe(further?: readonly string[]): Promise<readonly NodeEvidence[]>;
 
+  /** The addresses at which members have answered earlier commands on this machine, apart from the configured ones. */
+  listRemembered?(): Promise<readonly string[]>;
+
   /**
    * Asks one node who it is and which versions of the registers it caches. This is much cheaper than
    * `observeNode`.

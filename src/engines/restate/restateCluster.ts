@@ -136,6 +136,10 @@ export class GrpcRestateCluster implements RestateCluster {
     this.#known.add(recalled);
   }
 
+  async listRemembered(): Promise<readonly string[]> {
+    return (await this.#addressBook?.list()) ?? [];
+  }
+
   identify(address: string): Promise<NodeIdent> {
     return readIdent(this.client, normalAddress(address));
   }

@@ -29,7 +29,7 @@ export class AddressBook {
 
   /** Returns the remembered addresses at which members answer, unless a configured address answers. */
   async recall(client: RestateClient, configured: readonly string[]): Promise<readonly string[]> {
-    if ((await this.#read()).length === 0) return [];
+    if ((await this.list()).length === 0) return [];
     const idents = configured.map((address) => readIdent(client, address));
     if (await succeeds(Promise.any(idents))) return [];
     return await this.findMembers(client, new Set());
@@ -37,11 +37,11 @@ export class AddressBook {
 
   /** Returns the remembered addresses at which members answer. It skips those that the caller has tried. */
   async findMembers(client: RestateClient, tried: ReadonlySet<string>): Promise<readonly string[]> {
-    const others = (await this.#read()).filter((address) => !tried.has(address));
+    const others = (await this.list()).filter((address) => !tried.has(address));
     return this.#selectMembers(await Promise.all(others.map((address) => observeNode(client, address))));
   }
 
-  async #read(): Promise<readonly string[]> {
+  async list(): Promise<readonly string[]> {
     const text = await readText(this.#file).catch(() => '');
     return tryDecodeJson(bookSchema, text)?.addresses ?? [];
   }
@@ -59,7 +59,7 @@ export class AddressBook {
   async update(observed: readonly NodeEvidence[], configured: readonly string[]): Promise<void> {
     const members = this.#selectMembers(observed);
     if (members.length === 0) return;
-    const before = await this.#read();
+    const before = await this.list();
     const retained = before.filter((known) => observed.some(({ address }) => address === known));
     const addresses = [...new Set([...retained, ...members])].filter((one) => !configured.includes(one));
     if (addresses.join() === before.join()) return;

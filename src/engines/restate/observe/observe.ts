@@ -136,7 +136,7 @@ export async function observeRestate(
   const all = [...live, ...copies];
   const sets = all.map(({ set }) => set);
   const seen = { nodes, sets, fingerprint: identity?.fingerprint };
-  const survivors = [...(await findUnlistedSurvivors(deps, seen)), ...listLaterNodes(deps, seen)];
+  const survivors = [...(await findUnlistedSurvivors(deps, seen)), ...(await listLaterNodes(deps, seen))];
   if (survivors.length > 0 && (await cluster.observe(survivors)).length > nodes.length)
     return await observeRestate(deps, extra, remains);
   const stored = extra.limitsLogletRequests

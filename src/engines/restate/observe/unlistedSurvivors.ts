@@ -30,25 +30,34 @@ export async function findUnlistedSurvivors(
 }
 
 /**
- * Returns the addresses of configured nodes that no copy of the nodes configuration names, running or not. They may have
- * joined after the newest backup, unless a running node remembers the cluster.
+ * Returns the addresses of configured or remembered nodes that no copy of the nodes configuration names, running or not.
+ * They may have joined after the newest backup, unless a running node remembers the cluster.
  */
-export function listLaterNodes({ processControl }: RestateContext, { nodes, sets }: Found): string[] {
+export async function listLaterNodes(
+  { cluster, processControl: { locations } }: RestateContext,
+  { nodes, sets }: Found,
+): Promise<string[]> {
   if (nodes.some((node) => cachedNodes(node) !== undefined)) return [];
   const members = newestCopy(NODES, sets)?.set.nodes?.nodes ?? [];
   const known = [...listAsked(nodes), ...members];
-  const later = processControl.locations.filter(({ name, address }) =>
-    known.every((one) => one.name !== name && !sameAddress(one.address, address)),
-  );
+  const isLater = ({ name, address }: Located): boolean =>
+    known.every((one) => one.name !== name && !sameAddress(one.address, address));
   // A list without any known node describes another site, such as the new nodes for a restore.
-  const isOtherSite = members.length > 0 && later.length === processControl.locations.length;
-  return isOtherSite ? [] : later.map(({ address }) => address);
+  if (members.length > 0 && locations.length > 0 && locations.every(isLater)) return [];
+  const remembered = ((await cluster.listRemembered?.()) ?? []).map(toLocated);
+  return [...locations, ...remembered].filter(isLater).map(({ address }) => address);
 }
 
-function listAsked(nodes: readonly NodeEvidence[]): { name: string; address: string }[] {
+interface Located {
+  readonly name: string;
+  readonly address: string;
+}
+
+function toLocated(address: string): Located {
+  return { name: address, address };
+}
+
+function listAsked(nodes: readonly NodeEvidence[]): Located[] {
   const advertised = listAnswered(nodes).flatMap(({ ident }) => ident.advertised?.fabric ?? []);
-  return [...nodes.map(({ address }) => address), ...advertised].map((address) => ({
-    name: address,
-    address,
-  }));
+  return [...nodes.map(({ address }) => address), ...advertised].map(toLocated);
 }

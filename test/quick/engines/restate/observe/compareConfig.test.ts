@@ -366,10 +366,11 @@ describe('a node that the configuration lacks', () => {
 describe('a configured node that the newest backup lacks', () => {
   const later = { name: 'n4', address: 'http://n4' };
 
-  async function listObserved(nodes) {
+  async function listObserved(nodes, remembered: string[] = []) {
     const known = await observeWaiting(node(1).roles);
     const cluster = {
       ...standingCluster({ ...STANDING, store: 'lost' }),
+      listRemembered: async () => remembered,
       observe: async (further: string[] = []) => {
         known.push(...further.map((address) => ({ address, answer: { kind: 'silent', detail: 'refused' } })));
         return [...known];
@@ -377,11 +378,20 @@ describe('a configured node that the newest backup lacks', () => {
     };
     const backups = await withBackup(registersOfThree());
     const { evidence } = await observeRestate({ ...contextOf(cluster, { nodes }), backups }, EXTRA);
-    return evidence.observed.map(({ name }) => name);
+    return evidence.observed.map(({ name, address }) => name ?? address);
   }
 
   test('counts as a possible survivor, even if it is down', async () => {
     expect(await listObserved([...LOCATIONS, later])).toContain('n4');
+  });
+
+  test('counts too if only an earlier command on this machine has seen it', async () => {
+    expect(await listObserved(LOCATIONS, ['http://n2', later.address])).toEqual([
+      'n1',
+      'n2',
+      'n3',
+      later.address,
+    ]);
   });
 
   test('is left out if the list describes another site', async () => {
