@@ -30,7 +30,10 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
   // For Restate, only `verify` determines which records are readable, and clients do not use the logs
   // directly.
   if (cluster.engine === 'restate') return describeAppends(logs);
-  if (logs.some(({ taking }) => taking === NOT_EXAMINED)) return describeAppends(logs);
+  const examined = logs.map((log) =>
+    dependsOnUnasked(log, findings) ? { ...log, taking: NOT_EXAMINED } : log,
+  );
+  if (examined.some(({ taking }) => taking === NOT_EXAMINED)) return describeAppends(examined);
   const sentences =
     logs.length > MOST_WITH_POSITIONS ? ofMany(logs) : logs.map((log) => ofOne(log, findings));
   const isServed = logs.some((log) => log.writable || isReadable(log));
@@ -42,6 +45,12 @@ export function describeService({ cluster, verdict, logs, findings }: Served): s
     ...(isServed ? forWhom(logs, findings) : []),
     isRestoring && 'This summary covers only the logs that the restore has opened.',
   ).join(' ');
+}
+
+/** A LogServer that the configuration lacks was never asked, and may be running. */
+function dependsOnUnasked({ taking, segments }: AssessedLog, findings: Served['findings']): boolean {
+  const unasked = findings.flatMap(({ code, servers = [] }) => (code === 'CONFIG_OUTDATED' ? servers : []));
+  return taking === 'nothing: members missing' && unasked.some((id) => segments.at(-1)?.nodeset.includes(id));
 }
 
 /** Running clients keep using the chain that they know, but a new client asks the MetaStore. */

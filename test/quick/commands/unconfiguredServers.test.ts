@@ -5,6 +5,7 @@ import { refuseUnlessApplicable } from '../../../src/commands/rebuild-metastore/
 import { rebuildText } from '../../../src/commands/rebuild-metastore/native/text.ts';
 import { planSeal, sealKind } from '../../../src/commands/seal/native/plan.ts';
 import { sealText } from '../../../src/commands/seal/native/text.ts';
+import { describeService } from '../../../src/core/findings/service.ts';
 import { serverId } from '../../../src/core/ids.ts';
 import { assessNative } from '../../../src/engines/assess/native.ts';
 import { examineNative } from '../../../src/engines/doctor/native.ts';
@@ -37,6 +38,12 @@ test('assess gives the lines for LogServers that the file lacks, before any reco
     { servers: ADDED, message: expect.stringContaining('`{id: s5, url: URL, location: ') },
   ]);
   expect(nextAfterAssess(assessment)).toMatch(/^add s4, s5 and s6 to the configuration/);
+});
+
+test('assess does not claim that a log on those servers takes no appends', async () => {
+  const assessment = await assessNative(await openWithOldFile());
+  expect(describeService(assessment)).toBe('Appends to log 1 could not be examined.');
+  expect(assessment.findings.map(({ message }) => message).join()).not.toContain('no appends');
 });
 
 test('doctor fails, and gives the same lines', async () => {

@@ -11,7 +11,8 @@ import {
   lastSegment,
   type Segment,
 } from '../../../core/native/chain.ts';
-import { LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
+import { isHosted, LOGLET_TRAITS } from '../../../core/native/logletKinds.ts';
+import { listed } from '../../../core/text.ts';
 import { storesOf } from '../../../log/loglets/kinds.ts';
 import type { Servers } from '../../../log/loglets/stores.ts';
 import type { Run } from '../../../repository/native/moments/format.ts';
@@ -78,6 +79,10 @@ export class ArchivedLog {
     if ((layout.gaps?.length ?? 0) > LIMITS.corruptPerCopy)
       return `Log ${logId} has too many gaps to be restored.`;
     if (this.committed !== undefined && this.limit !== undefined) return undefined;
+    const { logServers } = this.#deps.cluster;
+    const unasked = this.last.nodeset.flatMap(({ serverId }) => (logServers.has(serverId) ? [] : serverId));
+    if (unasked.length > 0 && !isHosted(this.last))
+      return `The end of log ${logId} is unknown, because the configuration lacks ${listed(unasked)}. Run \`vlog-dr assess\`.`;
     return `The end of log ${logId} is unknown. Start any stopped servers, or run \`vlog-dr reconfigure ${logId} --apply\`.`;
   }
 

@@ -4,9 +4,10 @@ import type { ObservedServer } from '../../../evidence.ts';
 import type { LogId } from '../../../ids.ts';
 import { lastSegment } from '../../../native/chain.ts';
 import { allowsEnsemble, canContinue, isOnEnsemble, logServerRules } from '../../../native/ensemble.ts';
+import { isUnconfigured } from '../../../native/knownServers.ts';
 import { isEnsemble, isHosted } from '../../../native/logletKinds.ts';
 import { setsThatWouldDecide } from '../../../native/reconstruct/candidates.ts';
-import { listed } from '../../../text.ts';
+import { inflect, listed } from '../../../text.ts';
 import type { Check, Finding } from '../../finding.ts';
 import { NOT_EXAMINED } from '../../margin.ts';
 import type { ClusterState, LogState } from '../clusterState.ts';
@@ -19,6 +20,16 @@ const notTaking = eachLog((log, state) => {
   if (last === undefined) return [];
   const found = inTheWay(logId, last, hasPlace(log, state));
   if (found === undefined) return [];
+  const unasked = (last.taking === 'nothing: members missing' ? last.missing : []).filter((id) => {
+    const known = state.servers.get(id);
+    return known?.state === 'unreachable' && isUnconfigured(known.server);
+  });
+  if (unasked.length > 0) {
+    const message =
+      `Log ${logId} takes appends only if ${listed(unasked)} still ${inflect(unasked.length, 'runs', 'run')}, which vlog-dr cannot check. ` +
+      `Without ${listed(last.missing)}, its last loglet has no commit quorum.`;
+    return { ...found, message, logletId: last.info.logletId };
+  }
   return { ...found, ...adviseEnsemble(log, state, found), logletId: last.info.logletId };
 });
 
