@@ -44,8 +44,8 @@ function checkOldData({ name, expected: { oldData, digests }, isPasted }: Guard)
       '[ -z "$file" ]',
       isPasted && `[ "$SET_ASIDE" = ${member} ]`,
       digests.length > 0 && `sha256sum <"$file" | grep -qE "^(${digests.join('|')})"`,
-      'fail "$data holds data that the plan does not cover. To use it, stop the member, copy that directory, ' +
-        `and repeat force-new-cluster with --data-dir. To set it aside, ${consent}."`,
+      'fail "$data holds data that the plan does not cover. To use it, stop all members, copy that directory, ' +
+        `and repeat force-new-cluster with --data-dir, and with --replace for each member that has got new data. To set it aside, ${consent}."`,
     ).join(' || '),
   ];
 }

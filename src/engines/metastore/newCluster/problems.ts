@@ -92,6 +92,12 @@ export function listUninspected({ hostStates = [], hosts = [] }: NewMetaStore): 
 
 function askForData(made: NewMetaStore): string | undefined {
   const names = listUninspected(made);
+  const snapshot = made.survivors.find(({ chosen, origin }) => chosen && origin === 'snapshot');
+  if (snapshot !== undefined && names.length > 0)
+    return (
+      `${snapshot.name} lacks the writes that followed it, including the last ones in the log of its member. ` +
+      `If the data directory of ${names.join(' or ')} survives, stop that member, and pass a copy with --data-dir.`
+    );
   if (made.start !== 'empty' || names.length === 0) return undefined;
   return (
     `The new ${metaStoreTraits(made.engine).noun} would start without the data of other applications, but ` +
@@ -144,7 +150,9 @@ function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined
       return listOf(
         `${name} holds ${plural(otherKeys, 'key')} of other applications, and the MetaStore will not have all of them in that form.`,
         made.start === 'empty' && state === 'own cluster' && `To keep its data, stop ${name} and plan again.`,
+        // The comparison of the survivors says why the other one was chosen, and when to overrule that.
         made.start !== 'empty' &&
+          !made.caveats?.some((one) => one.startsWith(`${name} holds `)) &&
           `To start from its data instead, stop all members, and name the others with --replace.`,
         `With ${consent}, its data is set aside.`,
       ).join(' ');
