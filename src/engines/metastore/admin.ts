@@ -131,6 +131,8 @@ export interface Expectation {
   readonly oldData: z.infer<typeof oldDataSchema>;
   /** The digests of the copies that the operator has passed. */
   readonly digests: readonly string[];
+  /** The number of voters that the plan of a new cluster has accounted for. */
+  readonly voters?: number | undefined;
 }
 
 /** The data that the plan expects on each member's host, by name. */

@@ -63,8 +63,10 @@ function unknownNode({ address, name, ident }: ObservedNode): Problem {
   const serves = ident === undefined ? '' : ', which answers,';
   return missingFact(
     `The node id of ${who}${serves} is unknown. It is stored in the node's data directory. ` +
-      'Give `--from-data-dir` for a stopped node, `dataDir` in the configuration, ' +
-      `or \`--node ${shellText([name ?? 'NAME'])}=ID\`.`,
+      (name === undefined
+        ? 'Add the node to `nodes` in the configuration, with its `name`, `address` and `dataDir`.'
+        : 'Give `--from-data-dir` for a stopped node, `dataDir` in the configuration, ' +
+          `or \`--node ${shellText([name])}=ID\`.`),
     name === undefined
       ? undefined
       : { flag: '--node', subject: name, question: `What was the node id of ${name}, such as 2 for N2?` },

@@ -70,7 +70,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       directories: product.findDirectories(member),
       owner: guessOwner(user, product.account),
       expected: findExpectation(run, name),
-      checks: await this.#listChecks(member, data),
+      checks: await this.#listChecks(member, data, findExpectation(run, name).voters),
       isPasted: true,
     };
     const script = await installScript(installation);
@@ -94,11 +94,11 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     );
   }
 
-  async #listChecks(member: Member, { input }: NewData): Promise<string[]> {
+  async #listChecks(member: Member, { input }: NewData, voters: number | undefined): Promise<string[]> {
     const [control, product] = [this.#control, this.#product];
     const checks = [
       'PATH=$PATH:/usr/local/bin',
-      ...product.checkSettings(member),
+      ...product.checkSettings(member, voters),
       checkMounts(product.stateDir),
       ...(input === undefined ? [] : product.toolChecks),
     ];

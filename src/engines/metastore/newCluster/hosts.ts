@@ -97,6 +97,10 @@ export function checkMembersStep(
   };
 }
 
-export function listExpectations({ hostStates = [], digests = [] }: NewMetaStore): Expectations {
-  return new Map(hostStates.flatMap(({ name, oldData }) => (oldData ? [[name, { oldData, digests }]] : [])));
+export function listExpectations(made: NewMetaStore): Expectations {
+  const { hostStates = [], digests = [], members, otherVoters = [], start } = made;
+  const voters = start === 'running' ? undefined : members.length + otherVoters.length;
+  return new Map(
+    hostStates.flatMap(({ name, oldData }) => (oldData ? [[name, { oldData, digests, voters }]] : [])),
+  );
 }

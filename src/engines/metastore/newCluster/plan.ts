@@ -325,7 +325,7 @@ function describeLivingMajority(made: NewMetaStore): string | undefined {
       'and confirm that with --old-metastore-destroyed; --yes is not enough.'
     );
   return (
-    `${names} are unreachable from this machine, and form a majority. ` +
+    `${names} ${living.length === 1 ? 'is' : 'are'} unreachable from this machine, and ${inflect(living.length, 'forms', 'form')} a majority. ` +
     'They may still be running and serving other clients, which would continue to use the old registers. ' +
     'Check from another machine, stop or isolate their processes, ' +
     'and then confirm that with --old-metastore-destroyed; --yes is not enough.'

@@ -47,7 +47,7 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
   chooseFiles,
 };
 
-function checkSettings({ hasPeers }: ZooKeeperMemberConfig): string[] {
+function checkSettings({ hasPeers }: ZooKeeperMemberConfig, voters?: number): string[] {
   const advice = 'of this member, and plan again';
   return listOf(
     'used=$(echo "$command_line " | grep -oE " /[^ ]*[.]cfg " | tail -n 1 | tr -d " ")',
@@ -56,6 +56,10 @@ function checkSettings({ hasPeers }: ZooKeeperMemberConfig): string[] {
     hasPeers &&
       '[ ! -r "$config" ] || grep -q "^ *dynamicConfigFile" "$config" || [ "$(grep -c "^ *server[.]" "$config")" -gt 1 ] || ' +
         'fail "$config has no server.N lines for the other members"',
+    // Another voter would join the new ensemble, and drop data that only it has.
+    voters !== undefined &&
+      `[ ! -r "$config" ] || [ "$(grep "^ *server[.]" "$config" | grep -vc :observer)" -le ${voters} ] || ` +
+        'fail "$config lists servers that vlog-dr does not know. Add them to metaStore.url and metaStore.members, and plan again"',
   );
 }
 

@@ -92,6 +92,15 @@ describe.runIf(process.platform === 'linux')('a pasted line', () => {
     });
   });
 
+  test('for ZooKeeper refuses if the settings have more voters than the plan', async () => {
+    await put(
+      'zoo.cfg',
+      'dataDir=@/data\nserver.1=m1:1:2\nserver.2=m2:1:2\nserver.3=m3:1:2\nserver.4=m4:1:2:observer\n',
+    );
+    expect(await paste('zookeeper', { voters: 2 })).toContain('servers that vlog-dr does not know');
+    expect(await paste('zookeeper', { voters: 3 })).toBe('');
+  });
+
   test.each([
     ['', '', '/packaged; set the dataDir'],
     ['ETCD_DATA_DIR="@/data/"\n# ETCD_DATA_DIR=/unused', '', ''],
