@@ -276,10 +276,6 @@ async function createContext(
         prompter: createPrompter({
           interactive,
           asker: () => askerFor(io),
-          screen: () => {
-            const { rows, columns } = openTerminal(io.stderr, io.env);
-            return rows === undefined ? undefined : { rows, columns };
-          },
         }),
       },
       typed,

@@ -63,6 +63,8 @@ export interface Cli {
   readonly prompter: Prompter;
   /** True in a playbook step. The playbook then tells the operator what comes next, even after a failure. */
   readonly isLed?: boolean;
+  /** True if the playbook has shown the plan that this command applies. */
+  readonly isPlanShown?: boolean;
   /** True in a step of a playbook whose questions an operator answers, so that the command may ask an optional one. */
   readonly isAttended?: boolean;
   /** Absent in a step of a playbook. */
@@ -173,10 +175,10 @@ export interface CommandTable<A = never> {
 export async function confirmApply(
   app: Cli,
   { name }: { readonly name: string },
-  what: string,
+  what?: string,
 ): Promise<'typed' | 'yes'> {
   if (app.flags.yes) return 'yes';
-  const message = `${what} Type the cluster's name, ${name}, to apply:`;
+  const message = `${what === undefined ? '' : `${what} `}Type the cluster's name, ${name}, to apply:`;
   if (await app.prompter.typed({ message, word: name, flag: '--yes' })) return 'typed';
   throw refusal('E_CONSENT_MISSING', {
     message: `The name of the cluster was not typed.`,

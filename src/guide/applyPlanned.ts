@@ -3,6 +3,7 @@ import { DrError, refusal } from '../core/errors.ts';
 import { hasWork } from '../plans/plan.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
+import { DecidingScreen } from './decision.ts';
 import type { RunStep } from './format.ts';
 import { Interview } from './interview.ts';
 import { commandText, describePlan, stepExplained } from './text.ts';
@@ -37,8 +38,8 @@ export async function resumeEarlierRun(context: Context, step: RunStep, item: st
  * Runs a command that makes a plan, with the same plan, review and apply flow as on the command line.
  *
  *   1. Make the plan, save it in a file, and record its id in the journal.
- *   2. If it lacks inputs or consents, ask for each one and plan again with those flags.
- *   3. Apply the file, which shows the plan and asks for the usual confirmation.
+ *   2. Show it. If it lacks inputs or consents, ask for each one and plan again with those flags.
+ *   3. Apply the file, which asks for the usual confirmation.
  *   4. Repeat from step 1 for logs that the plan left out, so that the other logs need not wait for a
  *      decision about them.
  *
@@ -48,26 +49,36 @@ export async function resumeEarlierRun(context: Context, step: RunStep, item: st
 export async function applyPlanned(context: Context, step: RunStep, { item, command }: Work): Promise<void> {
   const { runner, progress, options } = context;
   const interview = new Interview(context, step, item);
+  const screen = new DecidingScreen(context);
+  let isRepeated = false;
   for (;;) {
     const accepted = progress.consents(step.id, item).flatMap(toArguments);
     const work = { item, command: [...command, ...interview.inputArguments, ...accepted] };
-    runner.say(commandText(runner.commandLine(work.command)));
+    // The operator has just typed the consents that a repeated command adds.
+    if (!isRepeated) runner.say(commandText(runner.commandLine(work.command)));
+    isRepeated = false;
     const made = await tryPlan(context, step, work, interview);
     if (made === undefined) continue;
     const { consents, inputs } = interview.listOpen(made.requirements);
     const missing = [...inputs.map(({ flag }) => flag), ...consents];
     if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made)));
-    if (missing.length > 0 || made.refusal) runner.say(made.text);
+    // A plan that is refused for another reason than these has its cause in its text.
+    if (made.refusal || (missing.length === 0 && !isApplicable(made))) runner.say(made.text);
+    else screen.show(made);
     if (made.refusal) throw refusal(made.refusal.code, made.refusal);
     // An input changes the plan, and with it the risks that the operator is asked to accept.
-    if (await interview.askInputs(inputs)) continue;
+    if (await interview.askInputs(inputs)) {
+      screen.forget();
+      continue;
+    }
     // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
-    await interview.askConsents(consents);
-    if (consents.length > 0) continue;
-    const confirm = confirmFor(context, step, item);
-    runner.say(commandText(runner.commandLine(['apply', made.file])));
+    await interview.askConsents(consents, made.text);
+    isRepeated = consents.length > 0;
+    if (isRepeated) continue;
+    const confirm = confirmFor(context, step, item, made.text);
     const isApplied = await unlessOutOfDate(context, step, work, () => runner.apply(made.file, confirm));
     if (isApplied && !made.requirements.isPartial) return;
+    screen.forget();
   }
 }
 
@@ -140,11 +151,11 @@ function isApplicable({ plan, requirements, refusal }: Planned): boolean {
   return refusal === undefined && !requirements.isRefused && hasWork(plan);
 }
 
-/** The usual confirmation prompt, together with the playbook's explanation of the step. */
-function confirmFor(context: Context, step: RunStep, item: string): Confirm {
+/** The usual confirmation prompt, which explains the step and shows its whole plan on request. */
+function confirmFor(context: Context, step: RunStep, item: string, planText: string): Confirm {
   return async ({ message, word }) => {
     if (context.options.yes) return true;
-    const explanation = stepExplained(step);
+    const explanation = `${planText}\n\n${stepExplained(step)}`;
     await ask(context, { step: step.id, item, question: 'apply', kind: 'typed', message, word, explanation });
     return true;
   };

@@ -14,10 +14,9 @@ import { inspectDownMembers } from '../engines/metastore/downMembers.ts';
 import { resolveRelativeTime } from '../engines/native/restore/cuts.ts';
 import { toAbsoluteTime } from '../engines/restate/moments/relativeTime.ts';
 import { findRequirements } from '../plans/requirements.ts';
-import type { Prompter } from '../system/ports.ts';
-import type { Confirm, Outcome, Planned, Runner } from './context.ts';
+import { type Prompter, type Reporter, withMethods } from '../system/ports.ts';
+import type { Outcome, Planned, Runner } from './context.ts';
 import { playbookCommands } from './library.ts';
-import { Pages } from './pages.ts';
 
 /** The flags that select a cluster. They are passed on to every command that a playbook runs. */
 const CHOOSING = [
@@ -77,11 +76,9 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       seen = undefined;
     });
   };
-  // With an answers file, the output does not pause between pages.
-  const { screen, ...prompter } = app.prompter;
-  const isRead = screen !== undefined && !options.forCommand('playbook run').has('answers');
-  const pages = new Pages(app.reporter, isRead ? app.prompter : prompter);
-  app.defer(async () => pages.showRest());
+  const { prompter } = app;
+  const hasAnswers = options.forCommand('playbook run').has('answers');
+  const reporter = withoutRepeatedWarnings(app.reporter);
   const runCommand = async (
     command: readonly string[],
     difference: Partial<App> = {},
@@ -95,7 +92,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       result: (document, text) => {
         onResult?.(document);
         onDocument?.(document);
-        // The pager shows long output a page at a time, so use the full text.
+        // The first text is the longest.
         const [all = ''] = [text()].flat();
         const { runId, restartFaults } = document as { readonly runId?: unknown } & Pick<
           Outcome,
@@ -109,14 +106,13 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       },
     };
     const flags = { ...app.flags, json: false, yes: false };
-    await pages.read();
     const inner = await app.within(invocation.values, {
       out,
       flags,
-      reporter: pages.reporter,
-      prompter: app.prompter,
+      reporter,
+      prompter,
       isLed: true,
-      isAttended: isRead && prompter.interactive && !app.flags.yes,
+      isAttended: !hasAnswers && prompter.interactive && !app.flags.yes,
       ...difference,
     });
     const exit = await runInvocation(inner.app, invocation).finally(inner.cleanUp);
@@ -124,11 +120,10 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
   };
   return {
     // The operator may have changed the cluster while a step's question was open.
-    prompter: { ...app.prompter, guided: (question) => anew(() => pages.ask(question)) },
-    ask: (question) => pages.ask(question),
+    prompter: { ...app.prompter, guided: (question) => anew(() => prompter.guided(question)) },
+    ask: (question) => prompter.guided(question),
     anew,
-    say: (text) => pages.say(text),
-    read: (next) => pages.read(next),
+    say: (text) => reporter.text(text),
     observe: () => {
       const now = app.clock.now();
       if (seen === undefined || now - seen.at > LOOK_HOLDS_MS)
@@ -139,7 +134,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
       if (parseMoment(text) === undefined) return text;
       return await connected(async (connection) =>
         connection.engine === 'restate'
-          ? toAbsoluteTime({ ...connection, reporter: pages.reporter }, text)
+          ? toAbsoluteTime({ ...connection, reporter }, text)
           : resolveRelativeTime(connection.cluster, text),
       );
     },
@@ -174,24 +169,30 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
         const saved = decodePlanFile(file, await app.readJsonText(file));
         return await toPlanned(saved.plan, file, await describeSavedPlan(saved, app.out));
       }),
-    apply: (file, confirm) => {
-      const typed: Confirm = async (question) => {
-        const isConfirmed = await confirm(question);
-        // With `--yes`, no prompt has shown the rest of the plan.
-        pages.showRest();
-        return isConfirmed;
-      };
-      return anew(() =>
-        runCommand(['apply', file], { prompter: { ...app.prompter, interactive: true, typed } }),
-      );
-    },
+    apply: (file, typed) =>
+      anew(() =>
+        runCommand(['apply', file], {
+          prompter: { ...prompter, interactive: true, typed },
+          isPlanShown: true,
+        }),
+      ),
     findRun: (planId) => findRun(app, planId),
     pass: (command) => runInvocation(app, invocationOf(command, [])),
-    // A resumed run asks nothing, so its plan cannot wait for a key.
-    resume: (runId) => anew(() => runCommand(['runs', 'resume', runId], { reporter: app.reporter })),
+    resume: (runId) => anew(() => runCommand(['runs', 'resume', runId])),
   };
 }
 
 async function toPlanned(plan: AnyPlan, file: string, text: string): Promise<Planned> {
-  return { plan, requirements: findRequirements(await loadKind(plan), plan), file, text };
+  const kind = await loadKind(plan);
+  return { plan, requirements: findRequirements(kind, plan), summary: kind.summarize?.(plan), file, text };
+}
+
+/** A step plans several times, and each plan warns of the same things. */
+function withoutRepeatedWarnings(reporter: Reporter): Reporter {
+  const given = new Set<string>();
+  const warn = (text: string): void => {
+    if (!given.has(text)) reporter.warn(text);
+    given.add(text);
+  };
+  return withMethods(reporter, { warn });
 }

@@ -86,7 +86,7 @@ export const playbookListCommand: Command<App, 'playbook list'> = async (app, _,
  * work.
  */
 export const playbookReportCommand: Command<App> = async (app, [runId = '']) => {
-  const store = app.playbookRuns(await app.anyConfig());
+  const store = await app.playbookRuns(await app.anyConfig()).withPast();
   const { head, records, summary, planJson } = await store.show(runId);
   const { playbook } = loadRun(runId, planJson);
   const { state } = summary;

@@ -1,6 +1,7 @@
 import type { ErrorCode } from '../core/errorCatalogue.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import type { DownMember } from '../engines/metastore/downMembers.ts';
+import type { PlanSummary } from '../plans/effects.ts';
 import type { Plan } from '../plans/plan.ts';
 import type { Requirements } from '../plans/requirements.ts';
 import type { Prompter } from '../system/ports.ts';
@@ -86,6 +87,7 @@ export interface Planned {
   /** The file that holds the plan, for `vlog-dr apply FILE`. */
   readonly file: string;
   readonly text: string;
+  readonly summary?: PlanSummary | undefined;
   /** Present if an apply would be refused, even with every consent. */
   readonly refusal?:
     | { readonly code: ErrorCode; readonly message: string; readonly hint: string }
@@ -103,8 +105,6 @@ export interface Runner {
   readonly prompter: Prompter;
   /** Prints whole lines of text for the operator. */
   say(text: string): void;
-  /** Resolves when the operator has read the earlier output that `next` would scroll off the screen. */
-  read(next: string): Promise<void>;
   /** Returns a current assessment of the cluster. */
   observe(): Promise<Assessment>;
   /** Replaces a relative time with an absolute one, and returns any other text unchanged. */
@@ -124,7 +124,7 @@ export interface Runner {
   plan(command: readonly string[]): Promise<Planned>;
   /** Reads a plan that was saved earlier. Returns `undefined` if the file is gone or unusable. */
   savedPlan(file: string): Promise<Planned | undefined>;
-  /** `vlog-dr apply FILE`: shows the plan, asks through `confirm`, and applies the plan in a separate run. */
+  /** `vlog-dr apply FILE`: asks through `confirm`, and applies the plan in a separate run. */
   apply(file: string, confirm: Confirm): Promise<Outcome>;
   /** The run that was begun for a plan, if there was one. */
   findRun(planId: string): Promise<{ readonly runId: string; readonly isDone: boolean } | undefined>;

@@ -75,7 +75,7 @@ export class Interview {
    * The operator accepts a risk by typing the name of its flag, never by answering yes. One answer covers a
    * risk that many logs share, but only for the logs that this plan names.
    */
-  async askConsents(flags: readonly ConsentFlag[]): Promise<void> {
+  async askConsents(flags: readonly ConsentFlag[], planText: string): Promise<void> {
     const brief = consentFlags(flags);
     const shared = brief.filter((flag) => !flags.includes(flag) && this.#canAnswer(flag));
     const open = new Set(flags);
@@ -84,13 +84,13 @@ export class Interview {
       const covered = flags.filter(
         (one) => !brief.includes(one) && decodeConsent(one).kind === kind && !this.#isPrepared(one),
       );
-      if (covered.length > 0) await this.#askConsent(flag, covered);
+      if (covered.length > 0) await this.#askConsent(flag, covered, planText);
       for (const one of covered) open.delete(one);
     }
-    for (const flag of open) await this.#askConsent(flag, [flag]);
+    for (const flag of open) await this.#askConsent(flag, [flag], planText);
   }
 
-  async #askConsent(flag: ConsentFlag, covered: readonly ConsentFlag[]): Promise<void> {
+  async #askConsent(flag: ConsentFlag, covered: readonly ConsentFlag[], planText: string): Promise<void> {
     const { runner, record } = this.#context;
     const offer = this.#findOffer(flag);
     if (offer === undefined && !this.#canAnswer(flag)) throw this.#unexpected(flag);
@@ -109,7 +109,7 @@ export class Interview {
       message: `Type ${consentWord(flag)} to accept that risk:`,
       word: consentWord(flag),
       ...(canSkip && { declineWord: SKIP }),
-      explanation: consentExplained(flag),
+      explanation: `${planText}\n\n${consentExplained(flag)}`,
     });
     if (value === SKIP)
       throw refusal('E_CONSENT_MISSING', {

@@ -129,7 +129,7 @@ function questionOf(playbook: Playbook, answer: EventOf<'answer'>): string {
 
 function steps(playbook: Playbook, events: readonly TimedEvent[]): string {
   return table(
-    ['Step', 'Phase', 'Outcome', 'Began', 'Took', 'Commands'],
+    ['Step', 'Outcome', 'Began', 'Took', 'Commands'],
     playbook.steps.map((step) => {
       const own = events.filter(({ event }) => event.type !== 'back' && event.step === step.id);
       const [first] = own;
@@ -140,7 +140,6 @@ function steps(playbook: Playbook, events: readonly TimedEvent[]): string {
       );
       return [
         step.title,
-        step.phase,
         finished?.type === 'finished' ? finished.outcome : 'not reached',
         first === undefined ? '' : momentText(first.begunAt),
         first === undefined || last === undefined ? '' : durationText(last.at - first.begunAt),

@@ -1,4 +1,5 @@
 import { shellText } from '../core/commandLine.ts';
+import { ERROR_CATALOGUE, type ErrorCode, EXIT } from '../core/errorCatalogue.ts';
 import { DrError } from '../core/errors.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { groupByCause } from '../core/findings/causes.ts';
@@ -18,6 +19,7 @@ import { type Context, gatherInput, type Work } from './context.ts';
 import { forEachItem, withoutLogs } from './eachItem.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
 import { type EventOf, stepEvents } from './progress.ts';
+import { describeServiceBack } from './states.ts';
 import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './text.ts';
 
 export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
@@ -26,6 +28,35 @@ export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
  * Runs the step's command, once or for each of its items, and then verifies that it had the intended effect.
  */
 export async function run(context: Context, step: RunStep): Promise<StepEnd> {
+  try {
+    return await runAndVerify(context, step);
+  } catch (error) {
+    if (!(error instanceof DrError && (await mayContinueAfter(context, step, error)))) throw error;
+    return { outcome: 'incomplete', because: `${error.problem} ${error.hint}` };
+  }
+}
+
+/** A step that only protects a recovered cluster must not make the recovery look failed when it is refused. */
+async function mayContinueAfter(
+  { runner, progress }: Context,
+  step: RunStep,
+  { code }: DrError,
+): Promise<boolean> {
+  const hasRecovered = progress.events.some((event) => event.type === 'ran' && event.runId !== undefined);
+  return (
+    step.phase === 'reconstitution' &&
+    !runner.plans(step.command.split(/\s+/)) &&
+    hasRecovered &&
+    ERROR_CATALOGUE[code].exit === EXIT.refused &&
+    !OF_THE_PLAYBOOK.includes(code) &&
+    describeServiceBack(await runner.observe()) !== undefined
+  );
+}
+
+/** These say that a check has failed, or that the playbook cannot go on. */
+const OF_THE_PLAYBOOK: readonly ErrorCode[] = ['E_STEP_FAILED', 'E_STEP_UNVERIFIED', 'E_PLAYBOOK_UNFIT'];
+
+async function runAndVerify(context: Context, step: RunStep): Promise<StepEnd> {
   const items = await listItems(context, step);
   let wasNeeded = false;
   const skipped = await forEachItem(context, step, items, async (item) => {

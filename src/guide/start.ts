@@ -102,7 +102,6 @@ async function conclude(
     next: adviseAfterPlaybook(playbook, playbooks, assessment),
     isInFull: isDry || app.out.isVerbose,
   });
-  await runner.read(text);
   app.out.result(document, () => text);
   // A dry run has succeeded, whatever the state of the cluster.
   if (isDry) return EXIT.done;

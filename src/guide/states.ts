@@ -31,7 +31,7 @@ export function statesText(
   for (const { name, hasData } of downMembers)
     if (hasData !== undefined)
       lines.push(`The host of ${name} has ${hasData ? 'a data directory' : 'no data'}.`);
-  return ['', '  As seen from this machine:', ...lines.map((line) => `  - ${line}`)].join('\n');
+  return ['  As seen from this machine:', ...lines.map((line) => `  - ${line}`)].join('\n');
 }
 
 function describeMembers({ metaStore }: Assessment): string[] {
@@ -59,7 +59,20 @@ function describeServers({ logServers }: Assessment): string[] {
 }
 
 function describe(name: string, state: string, detail: string | undefined): string {
-  return detail === undefined ? `${name}: ${state}` : `${name}: ${state} (${detail})`;
+  return detail === undefined ? `${name}: ${state}` : `${name}: ${state} (${toPlainCauses(detail)})`;
+}
+
+const PLAIN_CAUSES: readonly (readonly [RegExp, string])[] = [
+  [/ECONNREFUSED/, 'connection refused'],
+  [/EHOSTUNREACH|ENETUNREACH/, 'no route to the host'],
+  [/ENOTFOUND/, 'unknown host name'],
+  [/aborted due to timeout|DEADLINE_EXCEEDED/, 'timeout'],
+];
+
+/** `assess --json` has the errors as the libraries report them. */
+function toPlainCauses(detail: string): string {
+  const toPlain = (part: string): string => PLAIN_CAUSES.find(([pattern]) => pattern.test(part))?.[1] ?? part;
+  return detail.split('; ').map(toPlain).join('; ');
 }
 
 /** Critical findings that concern old entries or the backups, and do not keep a client from working. */

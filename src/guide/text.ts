@@ -1,6 +1,6 @@
 import { shellText } from '../core/commandLine.ts';
 import { groupByCause } from '../core/findings/causes.ts';
-import { capital, folded, listOf, plural } from '../core/text.ts';
+import { folded, listOf, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';
@@ -16,12 +16,12 @@ export function paragraph(text: string, label: string): string[] {
 }
 
 /**
- * The heading of a step. The reason for a command is shown only in full, because its plan follows and `?` at
- * the prompt repeats the reason.
+ * The heading of a step. If a plan or the state of the servers follows, the reason is left to `?` at the prompt.
  */
 export function stepHead(step: Step, number: number, isInFull: boolean): string {
-  const why = isInFull || step.do !== 'run' ? paragraph(step.why, '  ') : [];
-  return ['', `[${number}] ${capital(step.phase)}: ${step.title}`, ...why].join('\n');
+  const hasEvidence = step.do === 'run' || (step.do === 'decide' && step.show !== undefined);
+  const why = isInFull || !hasEvidence ? paragraph(step.why, '  ') : [];
+  return ['', `[${number}] ${step.title}`, ...why].join('\n');
 }
 
 export function leftOutText({ title }: Step): string {
@@ -149,7 +149,6 @@ export function shortIntroText({ id, title, doNot }: Playbook): string {
     title,
     ...(doNot.length === 0 ? [] : paragraph(`What not to do: ${avoided}.`, '  ')),
     `  For the reasons and all steps: \`vlog-dr playbook show ${shellText([id])}\``,
-    '  You can press Ctrl-C, and resume later at the same step.',
   ].join('\n');
 }
 
@@ -167,7 +166,7 @@ export function playbookText(playbook: Playbook): string {
 }
 
 function stepText(step: Step, index: number): string[] {
-  const heading = `${index + 1}. ${step.title} (${step.phase})`;
+  const heading = `${index + 1}. ${step.title}`;
   return ['', heading, ...paragraph(step.why, '   '), ...describeStep(step)];
 }
 
@@ -227,7 +226,7 @@ export function concludedText(
   const { steps, because, findings, runId } = result;
   const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
   const told = steps
-    .filter(({ outcome }) => isInFull || outcome !== 'left out')
+    .filter(({ outcome }) => isInFull || outcome === 'incomplete' || outcome === 'not reached')
     .flatMap(({ outcome, title, because = '' }) => [
       `${MARK[outcome].padEnd(10)} ${title}`,
       ...(outcome === 'incomplete' ? paragraph(because, ' '.repeat(11)) : []),

@@ -3,17 +3,18 @@ import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
 import { pasteable, sameCommand } from '../cli/typed.ts';
 import { consentArgs, consentFlags, flagsText, nextCommand, shellText } from '../core/commandLine.ts';
+import { omitUndefined } from '../core/compare.ts';
 import { type ConsentFlag, missingFlags } from '../core/consent.ts';
 import { type ErrorCode, EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { DrError, ignorePortError, refusal } from '../core/errors.ts';
 import { type EvidenceOptions, NO_EVIDENCE } from '../core/evidence.ts';
-import { type Advice, adviceText, inflect, listOf } from '../core/text.ts';
+import { type Advice, adviceText, listOf } from '../core/text.ts';
 import type { RunHead, RunOutcome, StepReport } from '../runs/journal.ts';
 import { listSteps, type OpenRun, type RunStore } from '../runs/store.ts';
 import { explainFailure } from './effect.ts';
+import { consentsText, effectsText, type PlanSummary } from './effects.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, type Plan } from './plan.ts';
-import { recapConsents } from './recap.ts';
 import { findRequirements, type Requiring } from './requirements.ts';
 import { type Reviewable, reviewText } from './review.ts';
 
@@ -58,8 +59,8 @@ export interface ApplyResult extends OpenTasks {
 
 /** The behaviour of one kind of plan. Each command that makes plans has one. */
 export interface PlanKind<P extends Plan, Context> extends Reviewable<P>, Requiring<P> {
-  /** The verdict and the loss, which are repeated directly above the confirmation prompt. */
-  recap?(plan: P): readonly string[];
+  /** Needed if a plan of this kind can give something up. */
+  summarize?(plan: P): PlanSummary;
   /**
    * The advice to print after a plan was shown but not applied. It is needed only if the plan's decision does
    * not determine the advice.
@@ -171,7 +172,7 @@ export async function finishPlan<P extends Plan, Connection>(
   }
   for (const warning of comparison?.warnings ?? []) app.reporter.warn(warning);
   const review = () => reviewText(kind, plan, { ...target, metaStore: targetMetaStore }, app.out);
-  const document = { ...plan, evidence, targetMetaStore, applied: false };
+  const document = { ...plan, ...withEffects(kind, plan), evidence, targetMetaStore, applied: false };
   if (refused !== undefined) return printRefused(app, document, review, refused);
   const usual = app.typed && (kind.next ?? nextByDecision)(plan, app.typed);
   const safer = app.typed && kind.wayWithoutLoss?.(plan, app.typed);
@@ -183,6 +184,10 @@ export async function finishPlan<P extends Plan, Connection>(
   const lacking = consents.length + inputs.length > 0 && { requires: { consents, inputs } };
   app.out.result({ ...document, ...lacking }, text, next);
   return (kind.exitCode ?? exitByDecision)(plan);
+}
+
+function withEffects<P extends Plan>(kind: PlanKind<P, never>, plan: P): Partial<PlanSummary> {
+  return omitUndefined({ effects: kind.summarize?.(plan).effects });
 }
 
 /** Shows a plan for its evidence. It asks for no consent, because none would let it be applied. */
@@ -220,10 +225,10 @@ export async function applyPlan<P extends Plan, Connection>(
     target.assertChangeable(saved),
   ]);
   for (const warning of warnings) app.reporter.warn(warning);
-  const recap = listOf(kind.recap?.(plan).join(' '), ...recapConsents(plan));
-  if (recap.length > 0 && !app.flags.yes) app.reporter.text(recap.join('\n'));
-  const sentence = `The ${inflect(plan.actions.length, 'step')} above will run.`;
-  const consent = await confirmApply(app, target.cluster, sentence);
+  const { effects } = withEffects(kind, plan);
+  const rows = [...(effects ? effectsText(effects) : []), ...consentsText(plan)];
+  if (rows.length > 0 && !app.flags.yes && !app.isPlanShown) app.reporter.text(['', ...rows].join('\n'));
+  const consent = await confirmApply(app, target.cluster);
   if (begun !== undefined)
     app.reporter.note(`This plan was already started in run ${begun}, which is now resumed.`);
   return print(app, await runPlan(app, connection, { ...saved, begun, consent }, kind), forConfig);
@@ -319,6 +324,7 @@ export async function runPlan<P extends Plan, Connection>(
   const { tasks, restartFaults, exit } = applied;
   const document = {
     ...saved.plan,
+    ...withEffects(kind, plan),
     targetMetaStore,
     applied: true,
     runId,
@@ -356,7 +362,7 @@ async function showPlan<P extends Plan>(
   target.assertOwns(plan, begun !== undefined);
   if (targetMetaStore !== target.nameMetaStore(evidence)) await target.locateMetaStore();
   const metaStore = target.nameMetaStore(evidence);
-  app.reporter.text(reviewText(kind, plan, { ...target, metaStore }, app.out));
+  if (!app.isPlanShown) app.reporter.text(reviewText(kind, plan, { ...target, metaStore }, app.out));
   // Another machine may know the same MetaStore by another address, so this is not refused.
   if (targetMetaStore !== metaStore)
     app.reporter.warn(

@@ -5,6 +5,7 @@ import type { Consents } from '../core/consent.ts';
 import { evidenceOptionsSchema } from '../core/evidence.ts';
 import { type MissingInput, missingInputSchema } from '../core/missingInput.ts';
 import { stepReportSchema } from '../runs/journal.ts';
+import { effectsSchema } from './effects.ts';
 
 /** The fields that all plans share. `kind` names the command that makes and applies the plan. */
 export const planHead = {
@@ -61,6 +62,8 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
     tasks: z.array(z.string()).optional(),
     /** The tasks without which a restart of a member may undo the recovery. */
     restartFaults: z.array(z.string()).optional(),
+    /** What the plan gives up. Absent for the kinds of plans that state it only through their consents. */
+    effects: effectsSchema.optional(),
     applied: z.boolean(),
     runId: z.string().optional(),
     steps: z.array(stepReportSchema).optional(),

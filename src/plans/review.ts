@@ -21,9 +21,9 @@ interface ReviewTarget {
   readonly hasRepository: boolean;
 }
 
-/** The height of the confirmation of a plan for one log, including the recap and the prompt. */
+/** The height of the confirmation of a plan for one log, including its effects and the prompt. */
 export const CONFIRMATION_LINES = 35;
-/** The lines that surround a kind's own text: the target, the hint, the recap and the prompt. */
+/** The lines that surround a kind's own text: the target, the hint, the effects and the prompt. */
 const FRAME_LINES = 5;
 /** A summary of this many steps would save nothing. */
 const MOST_STEPS_IN_FULL = 5;

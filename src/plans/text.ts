@@ -27,10 +27,12 @@ interface PlanEnding extends Pick<Plan, 'planId' | 'actions'> {
   readonly assumptions: readonly string[];
 }
 
+export const STEPS_HEADING = 'What will be done:';
+
 /** Lists the plan's actions in order, followed by its assumptions. */
 export function actionsText({ actions, assumptions }: PlanEnding): string[] {
   return [
-    ...(actions.length === 0 ? [] : ['', 'What will be done:']),
+    ...(actions.length === 0 ? [] : ['', STEPS_HEADING]),
     ...actionLines(actions).map((says, index) => `  ${index + 1}. ${says}`),
     ...(assumptions.length === 0 ? [] : ['', 'This plan assumes:']),
     ...truncateLines(

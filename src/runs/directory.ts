@@ -1,9 +1,9 @@
 import { readdir } from 'node:fs/promises';
 import { hostname, userInfo } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { type AnyConfig, clusterIdIn, isOfCluster } from '../config/config.ts';
 import { replaceFingerprint } from '../config/fingerprint.ts';
-import { DrError } from '../core/errors.ts';
+import { DrError, ignoreDrError } from '../core/errors.ts';
 import { OverLimit } from '../core/limits.ts';
 import { makeDirectory, openForAppending, orMissing, syncDirectory } from '../system/durableFile.ts';
 import { createFile, diskError, errorCode, orDiskError, replaceFile } from '../system/files.ts';
@@ -32,14 +32,17 @@ interface RunsOptions {
 /**
  * Stores one cluster's runs under `<stateDir>/runs/<ulid>/{plan.json, journal.jsonl}`, with the lock next to
  * them. Clusters may share the directory. Runs of another cluster are neither listed nor resumed, because
- * consent given for that cluster does not apply to this one.
+ * consent given for that cluster does not apply to this one. `withPast` also shows the runs of the clusters
+ * that a restore has replaced with this one.
  */
 export class RunsDirectory implements RunStore {
   readonly #place: RunsOptions;
   readonly #runs: string;
   readonly #lock: string;
+  readonly #earlierIds: ReadonlySet<string>;
 
-  constructor(options: RunsOptions) {
+  constructor(options: RunsOptions, earlierIds: ReadonlySet<string> = new Set()) {
+    this.#earlierIds = earlierIds;
     this.#place = options;
     this.#runs = join(options.stateDir, 'runs');
     this.#lock = join(options.stateDir, 'lock');
@@ -72,13 +75,23 @@ export class RunsDirectory implements RunStore {
     });
   }
 
+  async withPast(): Promise<Pick<RunStore, 'list' | 'show'>> {
+    const { config, stateDir, of } = this.#place;
+    // Only the runs of commands are sure to record a change of the id.
+    const runs = join(of === 'commands' ? stateDir : dirname(stateDir), 'runs');
+    const earlier = new Set<string>();
+    for (const runId of await listNewestFirst(runs)) {
+      const id = await readSuccessor(join(runs, runId));
+      const cluster = id === undefined ? undefined : await readCluster(runs, runId);
+      if (id === undefined || cluster === undefined) continue;
+      if (earlier.has(id) || isOfCluster(config, { ...cluster, id })) earlier.add(cluster.id);
+    }
+    return new RunsDirectory(this.#place, earlier);
+  }
+
   async list({ newest } = { newest: Infinity }): Promise<RunSummary[]> {
-    const names = (await readdir(this.#runs).catch(orMissing)) ?? [];
     const summaries: RunSummary[] = [];
-    for (const runId of names
-      .filter((name) => /^[0-9A-Z]{26}$/.test(name))
-      .sort()
-      .reverse()) {
+    for (const runId of await listNewestFirst(this.#runs)) {
       if (summaries.length >= newest) break;
       const summary = await this.#summary(runId);
       if (summary !== undefined) summaries.push(summary);
@@ -134,9 +147,9 @@ export class RunsDirectory implements RunStore {
 
   async #isOwn({ runId, cluster }: RunHead): Promise<boolean> {
     const { config } = this.#place;
-    if (isOfCluster(config, cluster)) return true;
-    const successor = await readText(join(this.#runs, runId, SUCCESSOR)).catch(() => undefined);
-    return successor !== undefined && isOfCluster(config, { ...cluster, id: successor.trim() });
+    if (isOfCluster(config, cluster) || this.#earlierIds.has(cluster.id)) return true;
+    const id = await readSuccessor(join(this.#runs, runId));
+    return id !== undefined && isOfCluster(config, { ...cluster, id });
   }
 
   /** Takes the lock, and keeps it only if the journal can be opened. */
@@ -168,6 +181,24 @@ export class RunsDirectory implements RunStore {
 
 /** The file in a run's directory that holds the id which the run gave to its cluster. */
 const SUCCESSOR = 'successor';
+
+async function readSuccessor(run: string): Promise<string | undefined> {
+  return (await readText(join(run, SUCCESSOR)).catch(() => undefined))?.trim();
+}
+
+/** Returns `undefined` if the journal cannot be trusted. */
+async function readCluster(runs: string, runId: string): Promise<RunHead['cluster'] | undefined> {
+  const text = await readText(join(runs, runId, 'journal.jsonl')).catch(() => '');
+  return await ignoreDrError(async () => decodeJournal(text, runId).head.cluster);
+}
+
+async function listNewestFirst(runs: string): Promise<string[]> {
+  const names = (await readdir(runs).catch(orMissing)) ?? [];
+  return names
+    .filter((name) => /^[0-9A-Z]{26}$/.test(name))
+    .sort()
+    .reverse();
+}
 
 /** The state directory of playbook runs, which have their own lock. */
 export function playbooksDir(stateDir: string): string {

@@ -30,6 +30,8 @@ export interface RunStore {
     planJson: string | AsyncIterable<string>,
   ): Promise<OpenRun>;
   resume(runId: string): Promise<OpenRun>;
+  /** A view that also has the runs from before each restore that has changed the cluster's id. */
+  withPast(): Promise<Pick<RunStore, 'list' | 'show'>>;
   /** Lists the runs, oldest first. `newest` limits how many journals are read. */
   list(options?: { readonly newest: number }): Promise<RunSummary[]>;
   /** Throws `E_BAD_JOURNAL` if any line other than the last is damaged. */

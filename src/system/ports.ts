@@ -99,8 +99,6 @@ export type GuidedReply =
 export interface Prompter {
   /** True if stdin is a terminal and neither `--no-input` nor `CI` is set. */
   readonly interactive: boolean;
-  /** Returns the current size of the terminal, or `undefined` if it is unknown. */
-  readonly screen?: () => { readonly rows: number; readonly columns: number } | undefined;
   /** Asks the operator to type a word. Resolves to whether exactly that word was typed. */
   typed(question: { message: string; word: string; flag: string }): Promise<boolean>;
   text(question: { message: string; flag: string }): Promise<string>;

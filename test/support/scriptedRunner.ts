@@ -106,7 +106,6 @@ export class ScriptedHands {
         text: refuse,
         confirm: refuse,
       },
-      read: async () => {},
       say: (text) => {
         this.said += `${text}\n`;
       },

@@ -66,20 +66,10 @@ export class TmuxTerminal {
       const ended = /^exit \d+$/m.exec(await this.screen());
       const text = await read();
       if (expected.test(text)) return text;
-      await this.#readOn();
       if (ended !== null || Date.now() > deadline)
         throw new Error(`${ended === null ? 'in vain' : 'ended without'} ${expected}:\n${await this.text()}`);
       await run('sleep', ['0.1']);
     }
-  }
-
-  /** Presses Enter if a long text is paused at the end of a screen, as a reader would. */
-  async #readOn(): Promise<void> {
-    const read = await this.screen();
-    if (!/Press Enter to continue\W*$/.test(read)) return;
-    await this.press('Enter');
-    // Wait for the screen to change, because a second key press would answer the next prompt.
-    while ((await this.screen()) === read) await run('sleep', ['0.1']);
   }
 
   /**

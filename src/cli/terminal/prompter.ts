@@ -20,7 +20,6 @@ export function createPrompter(options: {
   readonly interactive: boolean;
   /** Loaded only when a question is really asked. */
   readonly asker: () => Promise<Asker>;
-  readonly screen?: Prompter['screen'];
 }): Prompter {
   const ask = async <T>(flag: string, message: string, question: (asker: Asker) => Promise<T>) => {
     if (!options.interactive)
@@ -38,7 +37,6 @@ export function createPrompter(options: {
   };
   return {
     interactive: options.interactive,
-    ...(options.interactive && options.screen && { screen: options.screen }),
     typed: ({ message, word, flag }) =>
       ask(flag, message, async (asker) => (await asker.text(message)).trim() === word),
     text: ({ message, flag }) => ask(flag, message, async (asker) => (await asker.text(message)).trim()),

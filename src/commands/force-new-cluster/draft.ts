@@ -98,12 +98,11 @@ export function draftForceNewCluster(
     ...body,
     ...(inputs.length > 0 && { inputs }),
     problems: listOf(...findProblems(body), checkTolerance(quorumMembers, input.tolerance)),
-    assumptions: listOf(
-      ...listAssumptions(body),
-      isRefilled && `The MetaStore serves without registers, and no other data survives. ${REFILL_EFFECT}`,
-    ),
+    assumptions: listOf(...listAssumptions(body), isRefilled && REFILLED),
   };
 }
+
+export const REFILLED = `The MetaStore serves without registers, and no other data survives. ${REFILL_EFFECT}`;
 
 function chooseStart({ engine, serving, chosen }: Remains): Start {
   // A MetaStore in a file has no members to start.

@@ -5,7 +5,6 @@ import { leavesWork } from '../../engines/metastore/newCluster/plan.ts';
 import { listUrgentTasks } from '../../engines/metastore/newCluster/problems.ts';
 import { listTasks } from '../../engines/metastore/newCluster/tasks.ts';
 import { type ApplyResult, nextByDecision, refuseByDecision } from '../../plans/flow.ts';
-import { recapRebuild } from '../../plans/recap.ts';
 import { planner, runProcedure } from '../../plans/steps.ts';
 import {
   adviseBringingBack,
@@ -18,6 +17,7 @@ import type { NativePlanKind } from '../shared/planTarget.ts';
 import { forceNewClusterSteps } from './apply.ts';
 import { draftForceNewCluster, type ForceNewClusterInput } from './draft.ts';
 import type { ForceNewClusterPlan } from './schema.ts';
+import { summarizeNewCluster } from './summary.ts';
 import { forcedText, forceNewClusterText } from './text.ts';
 
 export const planForceNewCluster = planner(
@@ -26,7 +26,7 @@ export const planForceNewCluster = planner(
 );
 
 export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
-  recap: ({ rebuild }) => recapRebuild(rebuild.logs),
+  summarize: summarizeNewCluster,
   steps: forceNewClusterSteps,
   text: (plan, { isVerbose }) => forceNewClusterText(plan, isVerbose),
   hidesEvidence: true,

@@ -140,7 +140,10 @@ export function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): st
   return [
     `${plan.cluster.name} has ${wasServing ? 'these MetaStore members' : 'a MetaStore again'}, after ${seconds} s` +
       `${result.logs.length === 0 ? '' : `, as generation ${describeGeneration(plan.rebuild.generation)}`}.`,
-    ...result.members.map(({ name, clientUrl, state }) => `Member ${name} at ${clientUrl}: ${state}`),
+    ...listOf(
+      result.members.length > 0 &&
+        `Members: ${result.members.map(({ name, state }) => `${name} ${state}`).join(', ')}`,
+    ),
     ...resultLines(plan.rebuild, result.logs),
     ...moved.map(
       ({ name, movedTo }) =>

@@ -14,7 +14,7 @@ import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../shared/saved
 /** `runs list`: lists the runs that were applied to this cluster from this machine, oldest first. */
 export const runsListCommand: Command<App> = async (app) => {
   const config = await app.anyConfig();
-  const runs = await app.runs(config).list();
+  const runs = await (await app.runs(config).withPast()).list();
   app.out.result({ runs }, () => {
     if (runs.length === 0) return `No plan has been applied to ${config.cluster.name} from this machine.`;
     return app.out.table(
@@ -41,7 +41,8 @@ export const runsResumeCommand: Command<App> = async (app, [runId = '']) => {
 
 /** `runs show ID`: shows who applied the plan, the outcome of each step, and the plan as it was reviewed. */
 export const runsShowCommand: Command<App> = async (app, [runId = '']) => {
-  const { head, records, summary, planJson } = await app.runs(await app.anyConfig()).show(runId);
+  const runs = await app.runs(await app.anyConfig()).withPast();
+  const { head, records, summary, planJson } = await runs.show(runId);
   const steps = listSteps(records);
   const reviewed = await describeRunPlan(app, runId, planJson);
   app.out.result({ run: summary, cluster: head.cluster, steps }, () =>

@@ -18,7 +18,7 @@ import { describeArchiveAge, planText, promotedText, summarizeLoss } from './tex
 export const promoteKind: RestatePlanKind<PromotePlan> = {
   steps: promoteSteps,
   text: planText,
-  recap: (plan) => [summarizeLoss(plan.loss), ...describeArchiveAge(plan)],
+  summarize: (plan) => ({ effects: { logs: [summarizeLoss(plan.loss), ...describeArchiveAge(plan)] } }),
   // A command that can be pasted must not claim that a running production is fenced.
   next: (plan, typed) =>
     plan.decision === 'refuse' && hasConsent(plan.needs, 'production-fenced')

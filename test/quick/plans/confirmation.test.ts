@@ -51,6 +51,12 @@ async function confirmation(
 }
 
 const heightOf = (screen: string) => screen.split('\n').length;
+/** The effects and the prompt are all that the operator must see at once. The plan above them may scroll away. */
+function expectToFit(screen: string): void {
+  const [plan = '', decision = ''] = screen.split(/\n\n(?= {2}(?:Your logs|You accept) )/);
+  expect(heightOf(plan), screen).toBeLessThanOrEqual(LIMIT);
+  expect(heightOf(decision), screen).toBeLessThanOrEqual(24);
+}
 const wordsOf = (text: string) => text.replace(/\s+/g, ' ');
 
 async function withSegments(segments: number): Promise<TestCluster> {
@@ -73,9 +79,9 @@ function forOneLog(plan: AnyPlan): AnyPlan {
 describe.each(readdirSync(SAVED))('the confirmation of %s', (name) => {
   const { plan, targetMetaStore } = decodePlanFile(name, readFileSync(new URL(name, SAVED), 'utf8'));
 
-  it('fits in 35 lines, and keeps every assumption', async () => {
+  it('has a plan of at most 35 lines that keeps every assumption, and a decision of one screen', async () => {
     const screen = await confirmation(forOneLog(plan), { metaStore: targetMetaStore, isWrapped: false });
-    expect(heightOf(screen), screen).toBeLessThanOrEqual(LIMIT);
+    expectToFit(screen);
     expect(screen).toContain('What will be done:');
     for (const assumption of plan.assumptions) expect(screen).toContain(assumption);
   });
@@ -96,7 +102,7 @@ describe('the confirmation of a rebuild', () => {
     const screen = await confirmation(plan, { hasRepository: false });
     expect(heightOf(screen), screen).toBeLessThanOrEqual(LIMIT);
     expect(screen).toMatch(/^ {2}segment {6}\|/m);
-    expect(screen).toContain('Verdict: PROVEN. Loss: none.');
+    expect(screen).toMatch(/Your logs +Nothing is lost\. This is proven\.\n\? Type/);
     expect(screen).toContain('Appends continue.');
     expect(screen).not.toContain('repository');
   });
@@ -108,8 +114,8 @@ describe('the confirmation of a rebuild', () => {
     const consent = { acceptLoss: logs, acceptUnproven: logs, oldMetaStoreDestroyed: true };
     const plan = await planned(operationsOn(cluster), { consent });
     const screen = await confirmation(plan, { isWrapped: false });
-    expect(heightOf(screen), screen).toBeLessThanOrEqual(LIMIT);
-    expect(screen).toMatch(/^Verdict: UNPROVEN\. Loss: log 1 loses positions/m);
+    expectToFit(screen);
+    expect(screen).toMatch(/Your logs +Log 1 loses positions[^?]*NOT\s+PROVEN/);
     expect(screen).toMatch(/^ {2}POSSIBLY LOST: /m);
     expect(screen).not.toContain('Appends continue');
     for (const assumption of plan.assumptions) expect(screen).toContain(assumption);
@@ -132,4 +138,14 @@ it('a summary leaves out checks, and is conditional only if all of its steps are
     { step: 'retry', says: 'retry', when: 'if needed' },
   ]);
   expect(summarizeSteps(steps, true).map(({ says }) => says)).toEqual(['Stop.', 'back up', 'retry']);
+});
+
+it('the decision on a new etcd says what other applications lose', async () => {
+  const name = readdirSync(SAVED).find((one) =>
+    readFileSync(new URL(one, SAVED), 'utf8').includes('"kind": "force-new-cluster"'),
+  );
+  const { plan } = decodePlanFile(name, readFileSync(new URL(name, SAVED), 'utf8'));
+  const survivors = plan.survivors.map((one) => ({ ...one, otherKeys: 3 }));
+  const lastScreen = (await confirmation({ ...plan, survivors })).split('\n').slice(-24).join('\n');
+  expect(wordsOf(lastScreen)).toMatch(/Other applications 3 keys .* Later writes to these keys/);
 });

@@ -103,6 +103,21 @@ test('a run that gives its cluster a new id belongs to the new cluster, together
   expect(await store('another').list()).toEqual([]);
 });
 
+test('lists the runs from before two restores, but neither offers nor resumes them', async () => {
+  const ids = [];
+  for (const [from, to] of [['c'], ['c', 'second'], ['other'], ['second'], ['second', 'third']]) {
+    const run = await store(from).open({ ...head, cluster: { ...head.cluster, id: from } }, '{}');
+    if (to !== undefined) await handOverRuns(stateDir, { from, to });
+    await run.finish('interrupted');
+    if (from !== 'other') ids.push(run.runId);
+  }
+  const past = await store('third').withPast();
+  expect((await past.list()).map(({ runId }) => runId).sort()).toEqual(ids.toSorted());
+  expect((await past.show(ids[0])).head.cluster.id).toBe('c');
+  expect(await store('third').list()).toMatchObject([{ runId: ids.at(-1) }]);
+  await expect(store('third').resume(ids[0])).rejects.toMatchObject({ code: 'E_WRONG_CLUSTER' });
+});
+
 test('does not hand over a running run of another cluster', async () => {
   const run = await store().open(head, '{}');
   await handOverRuns(stateDir, { from: 'another', to: 'restored' });

@@ -49,7 +49,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     expect(await terminal.asks(/Begin\?/)).toMatch(/without\s+a\s+backup/);
     await terminal.press('Enter');
     expect(await terminal.asks(/to apply:/)).toMatch(
-      /Verdict: PROVEN\.\s+Loss: none\.\s+\(\? explains.*\s+\? The steps above/,
+      /Your logs +Nothing is lost\. This is proven\.\s+\(\? explains.*\s+\? Type the/,
     );
     await terminal.type('sandbx');
     expect(await terminal.asks(/to apply:/)).toMatch(/That is not "sandbox"\. Nothing was changed\./);
@@ -207,9 +207,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       await terminal.close();
 
       await open(`playbook resume ${runId}`);
-      expect(await terminal.asks(/Is it done\?/)).toMatch(
-        /Recovery: Wait for the servers[\s\S]*Is it done\?/,
-      );
+      expect(await terminal.asks(/Is it done\?/)).toMatch(/\] Wait for the servers[\s\S]*Is it done\?/);
       await terminal.press('C-c');
       await terminal.shows(/^exit 130$/m);
     },

@@ -22,7 +22,6 @@ export interface Desk {
 
 const USUAL_ANSWERS: NonNullable<Knowledge['answers']> = [
   [/^If you have a snapshot/, ''],
-  [/^Press Enter to continue/, ''],
   [/^Create keys that sign/, 'n'],
   [/^Begin\?/, /^Begin/],
   [/^\d+ playbooks fit/, /\(recommended\)/],

@@ -1,7 +1,6 @@
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { proveRegisters } from '../../../engines/native/registers/rebuild.ts';
 import type { ApplyResult } from '../../../plans/flow.ts';
-import { recapRebuild } from '../../../plans/recap.ts';
 import { planner } from '../../../plans/steps.ts';
 import type { NativePlanKind } from '../../shared/planTarget.ts';
 import { adviseBringingBack, adviseWholeRestore, nextForRebuild } from './advice.ts';
@@ -10,12 +9,13 @@ import { draftRebuild } from './draft.ts';
 import { exitOfRebuild, refuseUnlessApplicable } from './refusals.ts';
 import { rebuildRequirements } from './requirements.ts';
 import type { RebuildPlan } from './schema.ts';
+import { summarizeRebuild } from './summary.ts';
 import { nextAfterRebuild, rebuildText, restoredText } from './text.ts';
 
 export const planRebuild = planner(draftRebuild, rebuildSteps);
 
 export const rebuildKind: NativePlanKind<RebuildPlan> = {
-  recap: ({ logs }) => recapRebuild(logs),
+  summarize: summarizeRebuild,
   steps: rebuildSteps,
   text: (plan, { isVerbose }) => rebuildText(plan, isVerbose),
   hidesEvidence: true,

@@ -85,7 +85,7 @@ function unlistedText({ unlistedLogsMayBeOn: servers }: RebuildPlan): string[] {
   );
 }
 
-function serversText({ servers }: RebuildPlan): string {
+export function serversText({ servers }: RebuildPlan): string {
   const describe = ({ state, isUnconfigured }: RebuildPlan['servers'][number]): string =>
     isUnconfigured ? 'not in the configuration' : state === 'silent' ? 'unreachable' : state;
   const groups = [...grouped(servers, describe)];

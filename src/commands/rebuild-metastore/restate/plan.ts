@@ -6,15 +6,17 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { adviseStarting, adviseStartingFirst } from '../../../core/findings/restate/silentNodes.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
+import { describeSourceEffects } from '../../../core/restate/application/producers.ts';
 import { isIncomplete, needsConsent } from '../../../core/restate/application/recoveredServices.ts';
 import { RESUME_FLAG } from '../../../core/restate/application/subscriptions.ts';
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
+import { describeStoreEffects } from '../../../engines/metastore/newCluster/effects.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import { listUrgentTasks } from '../../../engines/metastore/newCluster/problems.ts';
 import { listTasks } from '../../../engines/metastore/newCluster/tasks.ts';
+import { describeLostPositions, type Effects } from '../../../plans/effects.ts';
 import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
-import { recapLoss } from '../../../plans/recap.ts';
 import { completePlan, runProcedure } from '../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../shared/planTarget.ts';
 import { registersSteps } from './apply.ts';
@@ -34,7 +36,7 @@ export function planRegisters(input: RegistersPlanInput & { readonly ifNotReplac
 }
 
 export const registersKind: RestatePlanKind<RegistersPlan> = {
-  recap: (plan) => [`Verdict: ${verdictText(plan)}.`, ...recapLosses(plan)],
+  summarize: (plan) => ({ effects: describeEffects(plan) }),
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   hidesEvidence: true,
@@ -84,14 +86,25 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
   },
 };
 
-function recapLosses({ logs, verdict, needs }: RegistersPlan): string[] {
+function describeEffects(plan: RegistersPlan): Effects {
+  const { logs, verdict, needs, unknowns, newEtcd } = plan;
   const discarded = listDiscarded(needs);
-  return listOf(
-    // On Restate, the records in `possiblyLost` are kept.
-    (discarded.length === 0 || logs.some(({ loss }) => loss.lost.length > 0)) &&
-      recapLoss(logs.map(({ logId, loss }) => ({ logId, verdict, loss: { lost: loss.lost } }))),
-    discarded.length > 0 && `Loss: ${nameRegisters(discarded)} of which only the partitions had a copy.`,
+  // On Restate, the records in `possiblyLost` are kept.
+  const positions = describeLostPositions(
+    logs.map(({ logId, loss }) => ({ logId, loss: { lost: loss.lost } })),
   );
+  const isWhole = positions === undefined && verdict === 'proven';
+  return {
+    logs: listOf(
+      positions ?? (isWhole ? 'No record is lost.' : 'No loss of records is known.'),
+      `The verdict is ${verdictText(plan)}.`,
+      discarded.length > 0 &&
+        `The plan gives up ${nameRegisters(discarded)} of which only the partitions had a copy.`,
+      ...unknowns.map(({ what }) => `Not known: ${what}.`),
+    ),
+    outside: describeSourceEffects(plan),
+    ...(newEtcd && describeStoreEffects(newEtcd)),
+  };
 }
 
 function adviseAfterApply(plan: RegistersPlan, applied: Omit<RegistersOutcome, 'plan'>): Advice {

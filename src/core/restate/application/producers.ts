@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { type Frozen, positionSchema } from '../../codec/common.ts';
 import { formatTime } from '../../moment.ts';
-import { listOf, truncateLines } from '../../text.ts';
+import { listOf, plural, truncateLines } from '../../text.ts';
 import { printable } from '../text.ts';
 
 /**
@@ -87,4 +87,18 @@ export function describeProducers(
     'REWIND these producers before they reconnect. An earlier offset is harmless:',
     ...truncateLines(lines),
   ];
+}
+
+/** Sums up what a recovery that rewinds the cluster means for the sources of its events. */
+export function describeSourceEffects({
+  producers = [],
+  subscriptions = [],
+}: {
+  readonly producers?: readonly unknown[] | undefined;
+  readonly subscriptions?: readonly unknown[] | undefined;
+}): string[] {
+  return listOf(
+    subscriptions.length > 0 && `The plan pauses ${plural(subscriptions.length, 'Kafka subscription')}.`,
+    producers.length > 0 && 'The listed producers must be rewound, or their lost events never arrive.',
+  );
 }

@@ -253,7 +253,6 @@ export function describeSurvivor<Registers>(
 
 /** Returns the problems that the operator should know about before confirming. */
 export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag[]): string[] {
-  const chosen = made.survivors.find((one) => one.chosen && one.otherKeys > 0);
   return listOf(
     !hasConsent(given, 'old-metastore-destroyed') && describeLivingMajority(made),
     // An unusable survivor may hold data that exists nowhere else.
@@ -261,6 +260,14 @@ export function problemsOfMaking(made: NewMetaStore, given: readonly ConsentFlag
       engine === undefined ? [`${name} survived, but is not used: ${problems.join(' ')}`] : [],
     ),
     ...describeHostProblems(made),
+    ...describeOtherApplications(made),
+  );
+}
+
+/** Says what a new MetaStore changes for the other users of the old one. */
+export function describeOtherApplications(made: NewMetaStore): string[] {
+  const chosen = made.survivors.find((one) => one.chosen && one.otherKeys > 0);
+  return listOf(
     chosen &&
       `${plural(chosen.otherKeys, 'key')} of other applications in this ` +
         `${metaStoreTraits(made.engine).noun} ${inflect(chosen.otherKeys, 'is', 'are')} restored as ${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}. ` +

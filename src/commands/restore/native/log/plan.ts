@@ -30,8 +30,8 @@ import {
   listNeeds,
 } from '../../../../engines/native/restore/observeLog.ts';
 import { findHeldOutsideChain } from '../../../../engines/native/restore/outsideChain.ts';
+import { shortRanges } from '../../../../plans/effects.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
-import { shortRanges } from '../../../../plans/recap.ts';
 import { planner } from '../../../../plans/steps.ts';
 import { endingText, MOST_IN_FULL, titleOf } from '../../../../plans/text.ts';
 import { clustersIn, repositoryIdentity } from '../../../../repository/identity.ts';
@@ -54,15 +54,16 @@ import { findRemainingLoss, listOutOfReach, readWholeLog } from './remainingLoss
 const planRestore = planner(draftRestore, restoreSteps);
 
 export const restoreKind: NativePlanKind<RestorePlan> = {
-  recap: (plan) => {
+  summarize: (plan) => {
     const { segments, unrestored = [] } = plan;
     const left = [...segments.flatMap((one) => one.left), ...unrestored.flatMap((one) => one.missing)];
     const last = segments.find(({ place }) => place === 'last');
-    return listOf(
-      `Verdict: ${describeVerdict(plan)}`,
-      left.length > 0 && `Loss: positions ${shortRanges(left)} are not restored.`,
-      last !== undefined && `Loss: entries from position ${last.end} on may be missing.`,
+    const logs = listOf(
+      describeVerdict(plan),
+      left.length > 0 && `Positions ${shortRanges(left)} are not restored.`,
+      last !== undefined && `Entries from position ${last.end} on may be missing.`,
     );
+    return { effects: { logs } };
   },
   steps: restoreSteps,
   text: restoreText,

@@ -14,7 +14,7 @@ import { listOf, ranges } from '../../../../core/text.ts';
 import { type Cluster, requireRegister } from '../../../../engines/native/cluster.ts';
 import { observeCluster } from '../../../../engines/native/observe/clusterState.ts';
 import { verifyLog } from '../../../../engines/native/verify/verifyLog.ts';
-import { shortRanges } from '../../../../plans/recap.ts';
+import { shortRanges } from '../../../../plans/effects.ts';
 
 /** Finds the entries of a log that a client still cannot read, whatever a `restore LOG` has put back. */
 

@@ -30,7 +30,9 @@ function restoreAsText(plan: RestoreAsPlan): string {
 }
 
 export const restoreAsKind: NativePlanKind<RestoreAsPlan> = {
-  recap: (plan) => listOf(timingText(plan), doubtText(plan), ...lossText({ logs: [plan.source] })),
+  summarize: (plan) => ({
+    effects: { logs: listOf(timingText(plan), doubtText(plan), ...lossText({ logs: [plan.source] })) },
+  }),
   steps: restoreAsSteps,
   text: restoreAsText,
   exitCode: ({ decision, needs }) => (decision === 'refuse' || needs.length > 0 ? EXIT.attention : EXIT.done),

@@ -35,14 +35,18 @@ export const planRestorePoint = planner(draftRestorePoint, restoreSteps);
 export const createRestorePointKind = (
   opened: ReadonlyMap<string, OpenCut>,
 ): NativePlanKind<RestorePointPlan> => ({
-  recap: (plan) => [
-    `Loss: every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
-    ...listOf(timingText(plan), roleText(plan), unheardText(plan)),
-    ...incompleteText(plan),
-    ...lossText(plan),
-    ...leftBehindText(plan),
-    ...(plan.appendFirst ? orderText(plan).slice(0, 1) : []),
-  ],
+  summarize: (plan) => ({
+    effects: {
+      logs: [
+        `Every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
+        ...listOf(timingText(plan), unheardText(plan)),
+        ...incompleteText(plan),
+        ...lossText(plan),
+        ...leftBehindText(plan),
+      ],
+      protection: listOf(roleText(plan), plan.appendFirst && orderText(plan)[0]),
+    },
+  }),
   steps: restoreSteps,
   text: restorePointText,
   wayWithoutLoss: ({ unheard }) =>

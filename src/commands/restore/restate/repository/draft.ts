@@ -325,8 +325,10 @@ function listAssumptions(selection: Selection, target: Target, request: Request)
     silent.length > 0 && `The unreachable nodes at ${silent.join(', ')} are left out.`,
     logServers.length > 0 &&
       logServers.length < copiesIn(replication) &&
-      `Fewer copies are acceptable: the old cluster kept ${copiesIn(replication)} of each record, ` +
+      `${FEWER_COPIES}: the old cluster kept ${copiesIn(replication)} of each record, ` +
         `and the new one keeps ${logServers.length}.`,
     ...unsignedAssumption(request),
   );
 }
+
+export const FEWER_COPIES = 'Fewer copies are acceptable';

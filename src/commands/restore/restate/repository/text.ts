@@ -33,6 +33,10 @@ function describeVerdict({ verdict, proof, restate }: RestoreClusterPlan): strin
     : `UNPROVEN. ${describeUnknownRelease(restate?.versions ?? [])}`;
 }
 
+export function replacesOriginal({ copy, problems }: RestoreClusterPlan): boolean {
+  return !copy && !problems.some((problem) => problem.startsWith(RENAMED));
+}
+
 export function restoreClusterText(
   plan: RestoreClusterPlan,
   { isVerbose }: Pick<Output, 'isVerbose'>,
@@ -47,9 +51,7 @@ export function restoreClusterText(
     nearestProven !== undefined &&
       `The nearest proven cut is ${durationText(at - nearestProven)} earlier, ` +
         `at ${formatTime(nearestProven)}. --nearest-proven restores it.`,
-    !plan.copy &&
-      !plan.problems.some((problem) => problem.startsWith(RENAMED)) &&
-      describeReplacement([plan.replaces ?? plan.cluster.id]),
+    replacesOriginal(plan) && describeReplacement([plan.replaces ?? plan.cluster.id]),
     plan.replaces !== undefined &&
       `The configuration names cluster ${plan.cluster.id}, but the restored cluster replaces cluster ${plan.replaces}.`,
     source.fingerprint !== plan.cluster.id && `The data is that of cluster ${source.fingerprint}.`,

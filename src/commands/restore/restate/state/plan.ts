@@ -85,11 +85,11 @@ export function createRestoreStateKind(past?: ServiceState): RestatePlanKind<Res
     steps: restoreStateSteps,
     isSingleUse: true,
     text: restoreStateText,
-    recap: (plan) => [
-      `Loss: the current state of ${plural(listRestored(plan).length, 'object')} of ` +
-        `${plan.service} is replaced. The run saves it first.`,
-      ...describeIrreversible(plan.objects),
-    ],
+    summarize: (plan) => {
+      const objects = `${plural(listRestored(plan).length, 'object')} of ${plan.service}`;
+      const replaced = `The current state of ${objects} is replaced. The run saves it first.`;
+      return { effects: { logs: [replaced, ...describeIrreversible(plan.objects)] } };
+    },
     exitCode: (plan) => {
       const isOpen = plan.decision === 'apply' ? plan.unresolved !== undefined : isPartial(plan);
       return isOpen ? EXIT.attention : exitByDecision(plan);

@@ -1,7 +1,7 @@
 import type { Output } from '../../../../cli/app.ts';
 import { nextCommand } from '../../../../core/commandLine.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
-import { describeProducers } from '../../../../core/restate/application/producers.ts';
+import { describeProducers, describeSourceEffects } from '../../../../core/restate/application/producers.ts';
 import {
   describePlannedPause,
   describeSubscriptions,
@@ -11,8 +11,8 @@ import { notJoined } from '../../../../core/restate/text.ts';
 import { listOf, logsText, momentText } from '../../../../core/text.ts';
 import { restatePoint } from '../../../../engines/restate/moments/points.ts';
 import { describeUnconfirmed } from '../../../../engines/restate/observe/tails.ts';
+import { describeRollback } from '../../../../plans/effects.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
-import { recapRollback } from '../../../../plans/recap.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';
 import { endingText, pointTitle, titleOf } from '../../../../plans/text.ts';
 import type { RestatePlanKind } from '../../../shared/planTarget.ts';
@@ -22,7 +22,9 @@ import { draftRestore, type Restored, type RestoreRegistersPlan } from './draft.
 export const planRestore = planner(draftRestore, restoreSteps);
 
 export const restoreRegistersKind: RestatePlanKind<RestoreRegistersPlan> = {
-  recap: ({ point }) => [recapRollback(point.at)],
+  summarize: (plan) => ({
+    effects: { logs: [describeRollback(plan.point.at)], outside: describeSourceEffects(plan) },
+  }),
   steps: restoreSteps,
   text: restoreRegistersText,
   refuseUnlessApplicable: (plan) =>

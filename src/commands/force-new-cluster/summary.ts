@@ -1,0 +1,29 @@
+import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
+import { listOf, plural } from '../../core/text.ts';
+import { describeStoreEffects } from '../../engines/metastore/newCluster/effects.ts';
+import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
+import { listHostAssumptions } from '../../engines/metastore/newCluster/problems.ts';
+import { summarizeHosts, summarizeMembers } from '../../engines/metastore/newCluster/text.ts';
+import type { PlanSummary } from '../../plans/effects.ts';
+import { summarizeRebuild } from '../rebuild-metastore/index.ts';
+import { REFILLED } from './draft.ts';
+import type { ForceNewClusterPlan } from './schema.ts';
+
+export function summarizeNewCluster(plan: ForceNewClusterPlan): PlanSummary {
+  const { effects: ofLogs, brief } = summarizeRebuild(plan.rebuild);
+  const { applications, protection } = describeStoreEffects(plan);
+  const effects = {
+    logs: ofLogs.logs,
+    applications: listOf(plan.assumptions.includes(REFILLED) && REFILLED, ...applications),
+    protection: [...(ofLogs.protection ?? []), ...protection],
+  };
+  const chosen = plan.survivors.find((one) => one.chosen);
+  if (brief === undefined || plan.start !== 'survivor' || chosen === undefined) return { effects };
+  const store = `${metaStoreTraits(plan.engine).fullNoun} of ${plural(listPlaced(plan).length, 'member')}`;
+  const situation = [
+    ...summarizeMembers(plan.members),
+    ...summarizeHosts(plan),
+    `Plan: build a new ${store} from the data of ${chosen.name}, which is kept.`,
+  ];
+  return { effects, brief: { situation, doubts: listHostAssumptions(plan) } };
+}

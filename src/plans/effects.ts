@@ -1,0 +1,111 @@
+import { z } from 'zod';
+import type { Frozen } from '../core/codec/common.ts';
+import { consentFlags } from '../core/commandLine.ts';
+import type { Consents } from '../core/consent.ts';
+import type { Interval } from '../core/ids.ts';
+import { capital, folded, listOf, logsText, momentText, ranges } from '../core/text.ts';
+
+const sentences = z.array(z.string());
+
+/** Everything that a plan gives up, in full sentences. */
+export const effectsSchema = z.object({
+  /** What the cluster's own logs lose, and whether that is proven. */
+  logs: sentences,
+  /** What other applications lose that use the same etcd or ZooKeeper. */
+  applications: sentences.optional(),
+  /** What changes for the systems that send events to the cluster. */
+  outside: sentences.optional(),
+  /** The copies and the protection that the cluster lacks afterwards. */
+  protection: sentences.optional(),
+});
+export type Effects = Frozen<z.infer<typeof effectsSchema>>;
+
+/** What an operator needs in order to decide on a plan. */
+export interface PlanSummary {
+  readonly effects: Effects;
+  /**
+   * Present if these lines, the effects and the plan's problems can stand in for the plan's text. `doubts` has the
+   * assumptions that this situation calls into question.
+   */
+  readonly brief?: { readonly situation: readonly string[]; readonly doubts: readonly string[] } | undefined;
+}
+
+const LABEL_WIDTH = 22;
+
+/** The rows that end a plan, so that they are directly above the prompt. */
+export function effectsText(
+  { logs, applications = [], outside = [], protection = [] }: Effects,
+  attention: readonly string[] = [],
+): string[] {
+  return [
+    ...rowText('Your logs', logs),
+    ...rowText('Other applications', applications),
+    ...rowText('Outside systems', outside),
+    ...rowText('Protection', protection),
+    ...attention.flatMap((one) => rowText('Attention', [one])),
+  ];
+}
+
+function rowText(label: string, all: readonly string[]): string[] {
+  return all.length === 0 ? [] : folded(all.join(' '), `  ${label}`.padEnd(LABEL_WIDTH));
+}
+
+export function listEffects({ logs, applications = [], outside = [], protection = [] }: Effects): string[] {
+  return [...logs, ...applications, ...outside, ...protection];
+}
+
+/** For plans without effects, the consents are the only record of a loss. */
+export function consentsText({ needs = [], given = [] }: Partial<Consents>): string[] {
+  return rowText('You accept', consentFlags(needs.filter((need) => given.includes(need))));
+}
+
+interface JudgedLog {
+  readonly logId: string;
+  readonly verdict: string;
+  readonly decision?: string;
+  readonly loss: { readonly lost: readonly Interval[]; readonly possiblyLost?: readonly Interval[] };
+}
+
+/** More items than this are only counted, so that the rows fit on a screen. */
+const MOST_LISTED = 3;
+
+/** A log that is left out stays as it is, so its verdict and its loss are not part of the decision. */
+export function describeRebuiltLogs(logs: readonly JudgedLog[]): string[] {
+  const rebuilt = logs.filter(({ decision }) => decision !== 'left out');
+  const leftOut = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
+  const unproven = rebuilt.filter(({ verdict }) => verdict !== 'proven').map(({ logId }) => logId);
+  const loss = describeLostPositions(rebuilt);
+  const outcome =
+    unproven.length === 0
+      ? [loss ?? 'Nothing is lost.', 'This is proven.']
+      : [loss ?? 'No loss is known.', `This is NOT PROVEN for ${logsText(unproven)}.`];
+  return listOf(
+    ...(rebuilt.length === 0 ? ['No log is rebuilt.'] : outcome),
+    leftOut.length > 0 && `The plan leaves out ${logsText(leftOut)}.`,
+  );
+}
+
+export function describeLostPositions(
+  logs: readonly Pick<JudgedLog, 'logId' | 'loss'>[],
+): string | undefined {
+  const losses = logs.flatMap(({ logId, loss: { lost, possiblyLost = [] } }) =>
+    listOf(
+      lost.length > 0 && `log ${logId} loses positions ${shortRanges(lost)}`,
+      possiblyLost.length > 0 && `log ${logId} may lose positions ${shortRanges(possiblyLost)}`,
+    ),
+  );
+  if (losses.length === 0) return undefined;
+  return `${capital(losses.slice(0, MOST_LISTED).join('; '))}${countRest(losses)}.`;
+}
+
+export function describeRollback(at: number): string {
+  return `The work after ${momentText(at)} is lost.`;
+}
+
+export function shortRanges(all: readonly Interval[]): string {
+  return `${ranges(all.slice(0, MOST_LISTED))}${countRest(all)}`;
+}
+
+function countRest({ length }: readonly unknown[]): string {
+  return length > MOST_LISTED ? `, and ${length - MOST_LISTED} more` : '';
+}

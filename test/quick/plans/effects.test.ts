@@ -1,0 +1,37 @@
+import { expect, test } from 'vitest';
+import { consentsText, describeRebuiltLogs, effectsText } from '../../../src/plans/effects.ts';
+
+const whole = { logId: '1', verdict: 'proven', loss: { lost: [] } };
+const unproven = { logId: '2', verdict: 'unproven', loss: { lost: [] } };
+const damaged = { ...unproven, loss: { lost: [{ from: 5n, to: 9n }], possiblyLost: [{ from: 20n }] } };
+const describe = (...logs: object[]) => describeRebuiltLogs(logs as never).join(' ');
+
+test('claims that nothing is lost only if every log is proven', () => {
+  expect(describe(whole)).toBe('Nothing is lost. This is proven.');
+  expect(describe(whole, unproven)).toBe('No loss is known. This is NOT PROVEN for log 2.');
+  expect(describe()).toBe('No log is rebuilt.');
+});
+
+test('lists the first losses, and counts the others', () => {
+  expect(describe(whole, damaged)).toBe(
+    'Log 2 loses positions 5 to 9; log 2 may lose positions from 20 on. This is NOT PROVEN for log 2.',
+  );
+  const many = Array.from({ length: 100 }, (_, id) => ({ ...damaged, logId: `orders-${id}` }));
+  const rows = effectsText({ logs: describeRebuiltLogs(many as never) });
+  expect(rows.join(' ').replace(/\s+/g, ' ')).toContain(', and 197 more.');
+  expect(rows.length).toBeLessThanOrEqual(8);
+});
+
+test('repeats only the consents that the plan uses', () => {
+  const given = ['--accept-loss 1', '--accept-loss 2'];
+  expect(consentsText({ needs: ['--accept-loss 1'], given })).toEqual([
+    '  You accept          --accept-loss 1',
+  ]);
+  expect(consentsText({})).toEqual([]);
+});
+
+test('does not count the loss of a log that is left out', () => {
+  expect(describe(whole, { ...damaged, decision: 'left out' })).toBe(
+    'Nothing is lost. This is proven. The plan leaves out log 2.',
+  );
+});
