@@ -82,8 +82,7 @@ steps:
     consents:
       accept-loss: >-
         Entries that exist only on the unreachable servers are permanently given up, even if they were acknowledged. The
-        plan shows the first affected position, and the loss is recorded in the chain for readers to see. To lose nothing,
-        bring back one of the listed sets of servers with their old disks instead.
+        loss is recorded in the chain for readers to see.
     ifItFails: >-
       The loglet may already be sealed on the reachable servers. No entry was removed, and no loss is recorded unless the
       output says so.

@@ -48,6 +48,7 @@ steps:
         consequence: >-
           vlog-dr creates a new etcd from a copy of that data, with the keys of other applications, and installs it on the
           hosts. The configuration must list `metaStore.members`.
+        recommendedWhen: { memberAnswers: true }
     recommended: gone
   - do: manual
     id: started

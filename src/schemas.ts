@@ -41,6 +41,7 @@ import {
 } from './commands/restore-point/results.ts';
 import { retireResultSchema } from './commands/retire/draft.ts';
 import { runResultSchema, runsResultSchema } from './commands/runs/command.ts';
+import { incidentReportSchema } from './commands/runs/incident.ts';
 import { sealResultSchema } from './commands/seal/native/draft.ts';
 import { endLogPlanSchema } from './commands/seal/restate/draft.ts';
 import type { App } from './commands/shared/app.ts';
@@ -187,6 +188,7 @@ export const RESULT_SCHEMAS: Readonly<Record<string, z.ZodType>> = {
   'playbook-show': playbookShowSchema,
   'rebuild-metastore': z.union([rebuildResultSchema, registersResultSchema]),
   'runs-list': runsResultSchema,
+  'runs-report': incidentReportSchema,
   'runs-show': runResultSchema,
   'sandbox-copy-metastore': sandboxCopyMetaStoreSchema,
   'sandbox-corrupt': sandboxCorruptSchema,

@@ -63,7 +63,8 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
     const missing = [...inputs.map(({ flag }) => flag), ...consents];
     if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made)));
     // A plan that is refused for another reason than these has its cause in its text.
-    if (made.refusal || (missing.length === 0 && !isApplicable(made))) runner.say(made.text);
+    if (made.refusal || (missing.length === 0 && made.requirements.isRefused)) runner.say(made.text);
+    else if (missing.length === 0 && !hasWork(made.plan)) screen.showIdle(made);
     else screen.show(made);
     if (made.refusal) throw refusal(made.refusal.code, made.refusal);
     // An input changes the plan, and with it the risks that the operator is asked to accept.

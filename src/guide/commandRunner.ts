@@ -78,7 +78,7 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
   };
   const { prompter } = app;
   const hasAnswers = options.forCommand('playbook run').has('answers');
-  const reporter = withoutRepeatedWarnings(app.reporter);
+  const reporter = withoutRepetition(app.reporter);
   const runCommand = async (
     command: readonly string[],
     difference: Partial<App> = {},
@@ -187,12 +187,17 @@ async function toPlanned(plan: AnyPlan, file: string, text: string): Promise<Pla
   return { plan, requirements: findRequirements(kind, plan), summary: kind.summarize?.(plan), file, text };
 }
 
-/** A step plans several times, and each plan warns of the same things. */
-function withoutRepeatedWarnings(reporter: Reporter): Reporter {
-  const given = new Set<string>();
-  const warn = (text: string): void => {
-    if (!given.has(text)) reporter.warn(text);
-    given.add(text);
-  };
-  return withMethods(reporter, { warn });
+/** A step plans several times, and each plan has the same stages and warnings. */
+function withoutRepetition(reporter: Reporter): Reporter {
+  const shown = new Set<string>();
+  const isNew = (text: string): boolean => shown.size < shown.add(text).size;
+  return withMethods(reporter, {
+    warn: (text) => {
+      if (isNew(text)) reporter.warn(text);
+    },
+    stage: (title) => {
+      const stage = reporter.stage(title);
+      return isNew(title) ? stage : { ...stage, done: stage.dismiss ?? stage.done };
+    },
+  });
 }

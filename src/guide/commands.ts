@@ -1,5 +1,6 @@
 import { stringify } from 'yaml';
 import type { Command } from '../cli/app.ts';
+import { readIncidentReport } from '../commands/runs/incidentReport.ts';
 import type { App } from '../commands/shared/app.ts';
 import { problemLine } from '../config/problems.ts';
 import { EXIT } from '../core/errorCatalogue.ts';
@@ -91,8 +92,9 @@ export const playbookReportCommand: Command<App> = async (app, [runId = '']) => 
   const { playbook } = loadRun(runId, planJson);
   const { state } = summary;
   const events = listEvents(records).map(({ event, at }) => ({ at, event }));
-  app.out.result({ runId, playbook: playbook.id, state, events }, () =>
-    playbookReport({ runId, playbook, head, state, records }),
+  const incident = await readIncidentReport(app, runId);
+  app.out.result({ runId, playbook: playbook.id, state, events, incident }, () =>
+    playbookReport({ runId, playbook, head, state, records, incident }),
   );
   return EXIT.done;
 };

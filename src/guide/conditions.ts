@@ -122,6 +122,14 @@ const CHECKS: {
     );
   },
 
+  memberAnswers: (wanted, { assessment: { metaStore } }) =>
+    asWanted(
+      wanted,
+      metaStore.members.some(({ state }) => state === 'ok'),
+      'A member of the MetaStore answers.',
+      'No member of the MetaStore answers.',
+    ),
+
   downMembers: (wanted, { downMembers = [] }) =>
     wanted === 'wiped'
       ? unless(

@@ -1,5 +1,6 @@
+import { folded } from '../core/text.ts';
 import { effectsText, listEffects } from '../plans/effects.ts';
-import { STEPS_HEADING } from '../plans/text.ts';
+import { mergeAlike, STEPS_HEADING } from '../plans/text.ts';
 import type { Context, Planned } from './context.ts';
 
 /** Shows the plans that one command of a playbook makes while it gains its inputs and consents. */
@@ -14,34 +15,45 @@ export class DecidingScreen {
 
   /** A later plan is shown only as far as it says something new. */
   show({ plan, text, summary }: Planned): void {
-    const { runner, options } = this.#context;
+    const { runner } = this.#context;
     if (summary === undefined) {
       this.#showText(text);
       return;
     }
     const { effects, brief } = summary;
     const [seen, stated] = [this.#seen, listEffects(effects)];
-    const attention = [...(plan.problems ?? []), ...(brief?.doubts ?? [])].filter(
-      (one) => !stated.includes(one),
+    const attention = mergeAlike(
+      [...(brief?.problems ?? plan.problems ?? []), ...(brief?.doubts ?? [])].filter(
+        (one) => !stated.includes(one),
+      ),
     );
-    const statements = [...stated, ...attention, ...(brief?.situation ?? [])];
+    const situation = brief?.situation ?? [];
+    const statements = [...stated, ...attention, ...situation];
     this.#seen = new Set(statements);
     if (seen !== undefined && statements.every((one) => seen.has(one))) return;
-    // Without a prompt, nobody can ask for the details.
-    const isAsked = runner.prompter.interactive && !options.yes && options.answers === undefined;
-    const isBrief = brief !== undefined && isAsked && options.isVerbose !== true;
-    const lines = isBrief
-      ? [...brief.situation, ...effectsText(effects, attention)]
-      : seen === undefined
-        ? [text, '', ...effectsText(effects)]
-        : [
-            'The plan has changed:',
-            ...effectsText(
-              effects,
-              attention.filter((one) => !seen.has(one)),
-            ),
-          ];
-    runner.say(['', ...lines].join('\n'));
+    const isBrief = brief !== undefined && this.#mayBeBrief();
+    const news = attention.filter((one) => !seen?.has(one)).flatMap(attentionText);
+    const head =
+      seen !== undefined
+        ? ['The plan has changed:', ...situation.filter((one) => !seen.has(one)), ...news]
+        : isBrief
+          ? [...situation, ...news]
+          : [text, ''];
+    // The effects come last, so that they are on the screen however long the rest is.
+    runner.say([...head, ...effectsText(effects)].join('\n'));
+  }
+
+  /** The playbook says what remains to be done after a plan without work. */
+  showIdle({ plan, text }: Planned): void {
+    const [title = ''] = text.split('\n');
+    const lines = [title, ...(plan.problems ?? []).flatMap(attentionText)];
+    this.#context.runner.say(this.#mayBeBrief() ? lines.join('\n') : text);
+  }
+
+  /** Without a prompt, the operator cannot ask for the details. */
+  #mayBeBrief(): boolean {
+    const { runner, options } = this.#context;
+    return runner.prompter.interactive && !options.yes && options.answers === undefined && !options.isVerbose;
   }
 
   /** A plan lists its steps only once it has its consents. If nothing else has changed, only they are added. */
@@ -57,4 +69,8 @@ export class DecidingScreen {
   forget(): void {
     this.#seen = undefined;
   }
+}
+
+function attentionText(statement: string): string[] {
+  return folded(statement, '  ! ');
 }

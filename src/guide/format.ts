@@ -42,6 +42,8 @@ const atomsSchema = z.strictObject({
   metaStoreKind: oneOrMore(z.enum(['file', 'etcd', 'zookeeper', 'restate'])).optional(),
   /** A voting member of the MetaStore does not serve. */
   memberDown: z.boolean().optional(),
+  /** Whether any member of the MetaStore answers, even without a majority. */
+  memberAnswers: z.boolean().optional(),
   /** A member that does not answer has no data on its host, or all such members have data. */
   downMembers: z.enum(['wiped', 'intact']).optional(),
   /** Whether the MetaStore holds the register of any log. */

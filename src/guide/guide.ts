@@ -24,6 +24,7 @@ import type { Guidance } from './results.ts';
 import { eventsIn, loadRun, runCommand } from './session.ts';
 import { findStandbyConfig } from './standby.ts';
 import { continuePlaybook, startPlaybook } from './start.ts';
+import { withPlainCauses } from './states.ts';
 import { summarize } from './summary.ts';
 import { paragraph, playbookText } from './text.ts';
 
@@ -188,10 +189,10 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   if (first !== undefined && others.length === 0) return first.playbook;
   return ask(guide, {
     message: `${proposals.length} playbooks fit. Which one first?`,
-    choices: proposals.map(({ playbook, title, because, minutes }, index) => ({
+    choices: proposals.map(({ playbook, title, because }, index) => ({
       value: playbook,
       title: index === 0 ? `${title} (recommended)` : title,
-      consequence: `${because[0] ?? ''} Takes ${minutesText(minutes)}.`,
+      consequence: because[0] ?? '',
     })),
     explanation:
       'The most urgent playbook is listed first: restoring the chain or appends comes before ' +
@@ -199,13 +200,18 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   });
 }
 
-/** Shows the reasons for the proposed playbook, and asks whether to begin. */
+/** Shows the reasons for the proposed playbook, and begins it. */
 async function proposed(guide: Guide, { proposals }: Guidance, id: string): Promise<ExitCode> {
   const { app, options, runner, playbooks } = guide;
   const proposal = proposals.find((one) => one.playbook === id);
   const playbook = playbooks.find((one) => one.id === id);
   if (proposal === undefined || playbook === undefined) throw new Error(`playbook ${id} was not proposed`);
   runner.say(proposalText(proposal));
+  const start = (chosen: Guide['options']) =>
+    startPlaybook(app, chosen, { runner, playbooks, playbook, isProposed: true });
+  // The playbook's own first question comes before it does anything.
+  const [first] = playbook.steps;
+  if (first?.do === 'decide' && first.when === undefined) return await start(options);
   for (;;) {
     const answer = await ask(guide, {
       message: 'Begin?',
@@ -227,7 +233,7 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
       explanation: `${playbook.symptom.trim()}\n\n${playbook.now.trim()}`,
     });
     const chosen = answer === 'dry-run' ? options.with({ dryRun: true }) : options;
-    if (answer !== 'read') return startPlaybook(app, chosen, { runner, playbooks, playbook });
+    if (answer !== 'read') return await start(chosen);
     runner.say(playbookText(playbook));
   }
 }
@@ -251,11 +257,7 @@ async function offerPractice(
           'Starts a separate cluster on this machine, destroys its MetaStore under load, ' +
           'and recovers it. This takes about a minute, and does not touch your cluster.',
       },
-      ...planned.map(({ id, title, minutes }) => ({
-        value: id,
-        title,
-        consequence: `Takes ${minutesText(minutes)}.`,
-      })),
+      ...planned.map(({ id, title, symptom }) => ({ value: id, title, consequence: symptom })),
     ],
     explanation:
       'Nothing needs to be done. A drill shows whether you can run a recovery from this machine, ' +
@@ -305,18 +307,13 @@ function situationText({ situation, cluster }: Pick<Guidance, 'situation' | 'clu
   return ['', ...paragraph(sentence, `${cluster.name}: `), ''].join('\n');
 }
 
-/** What is proposed, why, and how long it takes. */
-function proposalText({ playbook, title, minutes, because }: Proposal): string {
+function proposalText({ playbook, title, because }: Proposal): string {
   return listOf(
-    `Proposed: ${title} (playbook ${playbook}, ${minutesText(minutes)})`,
-    ...because.slice(0, 4).flatMap((reason) => paragraph(reason, '  - ')),
+    `Proposed: ${title} (playbook ${playbook})`,
+    ...because.slice(0, 4).flatMap((reason) => paragraph(withPlainCauses(reason), '  - ')),
     because.length > 4 && `  - and ${because.length - 4} more: \`vlog-dr assess\``,
     '',
   ).join('\n');
-}
-
-function minutesText({ least, most }: Proposal['minutes']): string {
-  return least === most ? plural(least, 'minute') : `${least} to ${most} minutes`;
 }
 
 /** The complete guidance as one text, for when the tool cannot prompt. */

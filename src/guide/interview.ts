@@ -100,7 +100,7 @@ export class Interview {
     const introduction = listOf(
       meaning,
       !covered.includes(flag) && `This applies to ${logsText(logs)}.`,
-      canSkip && `To leave log ${this.#item} as it is and continue with the others, answer ${SKIP}.`,
+      canSkip && `To leave log ${this.#item} as it is, answer ${SKIP}.`,
     );
     runner.say(['', ...paragraph(introduction.join(' '), '  ')].join('\n'));
     const { value, by } = await answerTo(this.#context, {

@@ -69,7 +69,8 @@ export const guide = [
     path: 'playbook report',
     args: '<ID>',
     summary: 'print the report of a playbook run',
-    description: 'Prints the questions, answers, actions and remaining tasks as Markdown.',
+    description:
+      'Prints the report of its incident, and then the questions, answers and actions, as Markdown.',
     examples: ['vlog-dr playbook report "$RUN_ID" > report.md'],
     load: async () => (await import('./commands.ts')).playbookReportCommand,
   },

@@ -1,4 +1,5 @@
 import { z } from 'zod';
+import { incidentReportSchema } from '../commands/runs/incident.ts';
 import type { Frozen } from '../core/codec/common.ts';
 import { findingSchema, type ReportedFinding, type WithCommand } from '../core/findings/causes.ts';
 import { runSummarySchema } from '../runs/journal.ts';
@@ -117,4 +118,5 @@ export const playbookReportSchema = z.object({
   playbook: z.string(),
   state: runSummarySchema.shape.state,
   events: z.array(z.object({ at: z.number(), event: playbookEventSchema })),
+  incident: incidentReportSchema,
 });

@@ -20,7 +20,14 @@ import { forEachItem, withoutLogs } from './eachItem.ts';
 import type { Condition, Each, ManualStep, RunStep } from './format.ts';
 import { type EventOf, stepEvents } from './progress.ts';
 import { describeServiceBack } from './states.ts';
-import { commandText, filledLines, notPlannedText, stepExplained, wouldBeDoneText } from './text.ts';
+import {
+  commandText,
+  describeRemaining,
+  filledLines,
+  notPlannedText,
+  stepExplained,
+  wouldBeDoneText,
+} from './text.ts';
 
 export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
 
@@ -104,7 +111,7 @@ async function findUnfinished(context: Context, step: RunStep): Promise<string |
   const hasActed = didSomething(context, step);
   if (failed === undefined && hasActed) return undefined;
   const left = groupByCause(selectFindings(step.when?.finding ?? [], await runner.observe()));
-  if (left.length > 0) return left.map(({ code, message }) => `${code} remains: ${message}`).join(' ');
+  if (left.length > 0) return left.map(describeRemaining).join(' ');
   if (failed === undefined || hasActed) return undefined;
   return `\`vlog-dr ${shellText(failed.command)}\` changed nothing, and ended with exit code ${failed.exit}.`;
 }

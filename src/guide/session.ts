@@ -14,7 +14,7 @@ import { type Commands, ruleProblems } from './parse.ts';
 import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
 import { manual, run, type StepEnd } from './run.ts';
 import { describeServiceBack } from './states.ts';
-import { incompleteText, leftOutText, paragraph, stepHead, wouldStopText } from './text.ts';
+import { INCOMPLETE, leftOutText, paragraph, stepHead, wouldStopText } from './text.ts';
 
 type Session = Pick<Context, 'runner' | 'playbook' | 'playbooks' | 'options'>;
 
@@ -207,9 +207,9 @@ async function announceService({ runner }: Context): Promise<void> {
 }
 
 async function finish({ runner, record }: Context, step: Step, end: StepEnd): Promise<void> {
-  const { outcome, because } = end;
+  const { outcome } = end;
   if (outcome === 'already so') runner.say('  Nothing to do: the cluster is already in this state.');
-  if (outcome === 'incomplete') runner.say(incompleteText(because));
+  if (outcome === 'incomplete') runner.say(INCOMPLETE);
   await record(`finish ${step.id}`, async () => ({ type: 'finished', step: step.id, ...end }));
 }
 

@@ -1,5 +1,6 @@
 import type { Declaring } from '../cli/declarations.ts';
 import type { Options } from '../cli/options.ts';
+import { describeReturn, readIncident } from '../commands/runs/incident.ts';
 import type { App } from '../commands/shared/app.ts';
 import { EXIT, type ExitCode } from '../core/errorCatalogue.ts';
 import { usageError } from '../core/errors.ts';
@@ -25,7 +26,12 @@ type Given = Pick<Context, 'runner' | 'playbooks'>;
 export async function startPlaybook(
   app: App,
   options: Options<'playbook run'>,
-  { runner, playbooks, playbook }: Given & { readonly playbook: Playbook },
+  {
+    runner,
+    playbooks,
+    playbook,
+    isProposed = false,
+  }: Given & { readonly playbook: Playbook; readonly isProposed?: boolean },
 ): Promise<ExitCode> {
   const answers = await answersFor(app, options, playbook);
   const assessment = await runner.observe();
@@ -33,7 +39,7 @@ export async function startPlaybook(
   const wasServing = describeServiceBack(assessment) !== undefined;
   const dryRun = options.flag('dryRun');
   const { isVerbose } = app.out;
-  runner.say(isVerbose || dryRun ? introText(playbook) : shortIntroText(playbook));
+  runner.say(isVerbose || dryRun ? introText(playbook) : shortIntroText(playbook, isProposed));
   const request = { answers, yes: app.flags.yes, dryRun, isVerbose, wasServing };
   const result = await beginPlaybook(app, { runner, playbook, playbooks, options: request });
   return conclude(app, { runner, playbooks }, playbook, result, wasServing);
@@ -96,9 +102,12 @@ async function conclude(
     findings: assessment.findings,
   };
   const hasRecovered = !wasServing && outcome === 'done' && playbook.severity === 'critical';
+  const incident = isDry ? undefined : await readIncident(app, runId, 'own runs');
+  const service = hasRecovered ? describeServiceBack(assessment) : undefined;
   const text = concludedText(playbook, document, {
     afterwards: afterwardsNow(playbook, assessment),
-    service: hasRecovered ? describeServiceBack(assessment) : undefined,
+    service: service && ((incident && describeReturn(incident)) ?? service),
+    effects: incident?.effects,
     next: adviseAfterPlaybook(playbook, playbooks, assessment),
     isInFull: isDry || app.out.isVerbose,
   });

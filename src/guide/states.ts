@@ -1,7 +1,8 @@
+import { grouped } from '../core/compare.ts';
 import type { Assessment } from '../core/findings/assessment.ts';
 import { describeService } from '../core/findings/service.ts';
 import { nameServerState } from '../core/findings/stateNames.ts';
-import { listOf } from '../core/text.ts';
+import { inflect, listed, listOf, names } from '../core/text.ts';
 import type { DownMember } from '../engines/metastore/downMembers.ts';
 import type { DecideStep } from './format.ts';
 
@@ -16,9 +17,6 @@ const SERVER_STATES = {
   waiting: 'answers, but has not joined the cluster',
 } as const;
 
-/** With more servers than this, those that are healthy are only counted. */
-const MOST_LISTED = 7;
-
 /** The state of each member or server, which the operator needs in order to say whether it is lost. */
 export function statesText(
   of: NonNullable<DecideStep['show']>,
@@ -28,9 +26,13 @@ export function statesText(
   // The members of Restate's own metadata store are its nodes.
   const hasMembers = of === 'members' && assessment.metaStore.members.length > 0;
   const lines = hasMembers ? describeMembers(assessment) : describeServers(assessment);
-  for (const { name, hasData } of downMembers)
+  for (const [hasData, own] of grouped(downMembers, (one) => one.hasData)) {
+    const hosts = `${inflect(own.length, 'host')} of ${listed(own.map(({ name }) => name))}`;
     if (hasData !== undefined)
-      lines.push(`The host of ${name} has ${hasData ? 'a data directory' : 'no data'}.`);
+      lines.push(
+        `The ${hosts} ${inflect(own.length, 'has', 'have')} ${hasData ? 'a data directory' : 'no data'}.`,
+      );
+  }
   return ['  As seen from this machine:', ...lines.map((line) => `  - ${line}`)].join('\n');
 }
 
@@ -47,14 +49,16 @@ function describeMembers({ metaStore }: Assessment): string[] {
 
 function describeServers({ logServers }: Assessment): string[] {
   const inService = logServers.filter(({ state }) => state !== 'retired');
-  const shown = inService.length > MOST_LISTED ? inService.filter(({ state }) => state !== 'ok') : inService;
+  const healthy = inService.filter(({ state }) => state === 'ok').map(({ id }) => id);
   return listOf(
-    ...shown.map((server) => {
-      const { id, location, detail, node } = server;
-      const state = SERVER_STATES[nameServerState(server)];
-      return describe(location ? `${id} in ${location}` : id, state, node?.signOfLife ?? detail);
-    }),
-    shown.length < inService.length && `healthy servers: ${inService.length - shown.length}`,
+    ...inService
+      .filter(({ state }) => state !== 'ok')
+      .map((server) => {
+        const { id, location, detail, node } = server;
+        const state = SERVER_STATES[nameServerState(server)];
+        return describe(location ? `${id} in ${location}` : id, state, node?.signOfLife ?? detail);
+      }),
+    healthy.length > 0 && `${names(healthy)}: ${inflect(healthy.length, 'answers', 'answer')}`,
   );
 }
 
@@ -73,6 +77,10 @@ const PLAIN_CAUSES: readonly (readonly [RegExp, string])[] = [
 function toPlainCauses(detail: string): string {
   const toPlain = (part: string): string => PLAIN_CAUSES.find(([pattern]) => pattern.test(part))?.[1] ?? part;
   return detail.split('; ').map(toPlain).join('; ');
+}
+
+export function withPlainCauses(message: string): string {
+  return message.replace(/\(([^()]*)\)/g, (_, detail: string) => `(${toPlainCauses(detail)})`);
 }
 
 /** Critical findings that concern old entries or the backups, and do not keep a client from working. */

@@ -1,9 +1,11 @@
 import { shellText } from '../core/commandLine.ts';
 import { groupByCause } from '../core/findings/causes.ts';
 import { folded, listOf, plural } from '../core/text.ts';
+import { type Effects, effectsText } from '../plans/effects.ts';
 import type { Choice } from '../system/ports.ts';
 import type { DecideStep, ManualStep, Playbook, RunStep, Step } from './format.ts';
 import type { PlaybookRunResult } from './results.ts';
+import { withPlainCauses } from './states.ts';
 
 /** Wraps prose from YAML into lines of at most 80 columns. An empty line begins a new paragraph. */
 export function paragraph(text: string, label: string): string[] {
@@ -28,8 +30,16 @@ export function leftOutText({ title }: Step): string {
   return `\n  Skipped, because it is not needed: ${title}`;
 }
 
-export function incompleteText(because = ''): string {
-  return paragraph(`This step is incomplete, and the playbook continues. ${because}`, '  ').join('\n');
+export const INCOMPLETE = '  This step is incomplete. The playbook continues, and says why at its end.';
+
+export function describeRemaining({
+  code,
+  message,
+}: {
+  readonly code: string;
+  readonly message: string;
+}): string {
+  return `${code} remains: ${message}`;
 }
 
 /** Every command is shown, so that it can be run by hand. */
@@ -121,10 +131,10 @@ export function describePlan(text: string, needs: readonly string[], hasWork: bo
 }
 
 /**
- * The introduction before the first step: the current state, what not to do, and how long the playbook takes.
+ * The introduction before the first step: the current state, and what not to do.
  */
 export function introText(playbook: Playbook): string {
-  const { title, now, doNot, minutes, steps } = playbook;
+  const { title, now, doNot, steps } = playbook;
   return [
     '',
     title,
@@ -134,7 +144,7 @@ export function introText(playbook: Playbook): string {
     ...doNot.flatMap(({ command, because }) => paragraph(`${command}: ${because}`, '  - ')),
     '',
     ...paragraph(
-      `${plural(steps.length, 'step')}, ${minutes.least} to ${minutes.most} minutes. ` +
+      `${plural(steps.length, 'step')}. ` +
         'Every answer and step is journaled, so you can press Ctrl-C and resume at the same step.',
       '  ',
     ),
@@ -142,11 +152,10 @@ export function introText(playbook: Playbook): string {
 }
 
 /** The introduction without the reasons, which would push the first plan off the screen. */
-export function shortIntroText({ id, title, doNot }: Playbook): string {
+export function shortIntroText({ id, title, doNot }: Playbook, isProposed: boolean): string {
   const avoided = doNot.map(({ command }) => command).join('; ');
   return [
-    '',
-    title,
+    ...(isProposed ? [] : ['', title]),
     ...(doNot.length === 0 ? [] : paragraph(`What not to do: ${avoided}.`, '  ')),
     `  For the reasons and all steps: \`vlog-dr playbook show ${shellText([id])}\``,
   ].join('\n');
@@ -212,6 +221,7 @@ interface Conclusion {
   readonly afterwards: readonly string[];
   /** Present if clients can work again. */
   readonly service: string | undefined;
+  readonly effects: Effects | undefined;
   /** The advice for the findings that remain. */
   readonly next: string;
   readonly isInFull: boolean;
@@ -221,15 +231,16 @@ interface Conclusion {
 export function concludedText(
   playbook: Playbook,
   result: PlaybookRunResult,
-  { afterwards, service, next, isInFull }: Conclusion,
+  { afterwards, service, effects, next, isInFull }: Conclusion,
 ): string {
   const { steps, because, findings, runId } = result;
   const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
+  const isListed = (reason: string): boolean => wrong.some((one) => reason === describeRemaining(one));
   const told = steps
     .filter(({ outcome }) => isInFull || outcome === 'incomplete' || outcome === 'not reached')
     .flatMap(({ outcome, title, because = '' }) => [
       `${MARK[outcome].padEnd(10)} ${title}`,
-      ...(outcome === 'incomplete' ? paragraph(because, ' '.repeat(11)) : []),
+      ...(outcome === 'incomplete' && !isListed(because) ? paragraph(because, ' '.repeat(11)) : []),
     ]);
   if (runId === null)
     return [
@@ -238,20 +249,20 @@ export function concludedText(
       `Dry run: nothing was changed. \`vlog-dr playbook run ${shellText([playbook.id])}\` runs it for real.`,
     ].join('\n');
   return [
-    ...told,
     '',
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
-    ...(service !== undefined && wrong.length > 0 ? paragraph(service, '') : []),
+    ...(service === undefined ? [] : paragraph(service, '')),
+    ...(effects === undefined ? [] : effectsText(effects)),
+    ...told,
     wrong.length > 0
       ? 'These findings still need attention:'
       : steps.some(({ outcome }) => outcome === 'incomplete')
         ? 'The assessment finds nothing wrong, but read the output of the incomplete steps.'
         : 'The cluster is healthy again.',
-    ...wrong.flatMap((one) => paragraph(`${one.code}: ${one.message}`, '  ')),
+    ...wrong.flatMap((one) => paragraph(`${one.code}: ${withPlainCauses(one.message)}`, '  ')),
     // These lines are wrapped only when they are shown, because flags may be added to their commands before
     // then.
     ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
-    '',
     `For a report of this run: \`vlog-dr playbook report ${runId}\``,
     ...listOf(wrong.length > 0 && because === undefined && `Next: ${next}`),
   ].join('\n');

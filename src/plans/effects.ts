@@ -23,35 +23,60 @@ export type Effects = Frozen<z.infer<typeof effectsSchema>>;
 /** What an operator needs in order to decide on a plan. */
 export interface PlanSummary {
   readonly effects: Effects;
+  /** The moment to which the plan takes the cluster back. */
+  readonly restoredTo?: number;
   /**
-   * Present if these lines, the effects and the plan's problems can stand in for the plan's text. `doubts` has the
-   * assumptions that this situation calls into question.
+   * Present if these lines, the effects and the plan's problems can stand in for the plan's text.
    */
-  readonly brief?: { readonly situation: readonly string[]; readonly doubts: readonly string[] } | undefined;
+  readonly brief?: Brief | undefined;
+}
+
+interface Brief {
+  readonly situation: readonly string[];
+  /** The assumptions that this situation calls into question. */
+  readonly doubts: readonly string[];
+  /** The problems of the plan that the situation does not state. The default is all of them. */
+  readonly problems?: readonly string[];
 }
 
 const LABEL_WIDTH = 22;
 
 /** The rows that end a plan, so that they are directly above the prompt. */
-export function effectsText(
-  { logs, applications = [], outside = [], protection = [] }: Effects,
-  attention: readonly string[] = [],
-): string[] {
-  return [
-    ...rowText('Your logs', logs),
-    ...rowText('Other applications', applications),
-    ...rowText('Outside systems', outside),
-    ...rowText('Protection', protection),
-    ...attention.flatMap((one) => rowText('Attention', [one])),
+export function effectsText(effects: Effects): string[] {
+  return labelEffects(effects).flatMap(([label, all]) => rowText(label, all));
+}
+
+export function labelEffects(effects: Effects): [label: string, sentences: readonly string[]][] {
+  const { logs, applications = [], outside = [], protection = [] } = effects;
+  const rows: [string, readonly string[]][] = [
+    ['Your logs', logs],
+    ['Other applications', applications],
+    ['Outside systems', outside],
+    ['Protection', protection],
   ];
+  return rows.filter(([, all]) => all.length > 0);
+}
+
+export const NOTHING_LOST = 'Nothing is lost. This is proven.';
+
+/** The effects of several runs. What one run has lost stays lost, even if a later one loses nothing. */
+export function combineEffects(all: readonly Effects[]): Effects {
+  const gather = (kind: keyof Effects): string[] => [...new Set(all.flatMap((one) => one[kind] ?? []))];
+  const logs = gather('logs');
+  return {
+    logs: logs.length > 1 ? logs.filter((one) => one !== NOTHING_LOST) : logs,
+    applications: gather('applications'),
+    outside: gather('outside'),
+    protection: gather('protection'),
+  };
 }
 
 function rowText(label: string, all: readonly string[]): string[] {
   return all.length === 0 ? [] : folded(all.join(' '), `  ${label}`.padEnd(LABEL_WIDTH));
 }
 
-export function listEffects({ logs, applications = [], outside = [], protection = [] }: Effects): string[] {
-  return [...logs, ...applications, ...outside, ...protection];
+export function listEffects(effects: Effects): string[] {
+  return labelEffects(effects).flatMap(([, all]) => all);
 }
 
 /** For plans without effects, the consents are the only record of a loss. */
@@ -77,7 +102,7 @@ export function describeRebuiltLogs(logs: readonly JudgedLog[]): string[] {
   const loss = describeLostPositions(rebuilt);
   const outcome =
     unproven.length === 0
-      ? [loss ?? 'Nothing is lost.', 'This is proven.']
+      ? [loss === undefined ? NOTHING_LOST : `${loss} The rest is proven.`]
       : [loss ?? 'No loss is known.', `This is NOT PROVEN for ${logsText(unproven)}.`];
   return listOf(
     ...(rebuilt.length === 0 ? ['No log is rebuilt.'] : outcome),

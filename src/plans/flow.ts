@@ -12,11 +12,12 @@ import { type Advice, adviceText, listOf } from '../core/text.ts';
 import type { RunHead, RunOutcome, StepReport } from '../runs/journal.ts';
 import { listSteps, type OpenRun, type RunStore } from '../runs/store.ts';
 import { explainFailure } from './effect.ts';
-import { consentsText, effectsText, type PlanSummary } from './effects.ts';
+import { consentsText, type Effects, effectsText, type PlanSummary } from './effects.ts';
 import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, type Plan } from './plan.ts';
 import { findRequirements, type Requiring } from './requirements.ts';
 import { type Reviewable, reviewText } from './review.ts';
+import { encodeRunResult, type RunResult } from './runResult.ts';
 
 /** The cluster to which a plan applies, as the flow sees it. The engines supply it. */
 export interface PlanTarget {
@@ -54,6 +55,10 @@ export interface ApplyResult extends OpenTasks {
   readonly text: string;
   /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
+  /** Present if the run has learned more about its effects than the plan knew. */
+  readonly effects?: Effects;
+  /** Set by a recovery that has seen every one of its logs accept appends. */
+  readonly isServing?: boolean;
   readonly exit: ExitCode;
 }
 
@@ -257,15 +262,18 @@ interface OpenTasks {
 /** The outcome of an applied plan: the `--json` document, the text, the next command and the exit code. */
 interface PlanOutcome extends Pick<ApplyResult, 'text' | 'tasks' | 'restartFaults' | 'exit'> {
   readonly document: object;
+  readonly effects: Effects | undefined;
   readonly next: Advice;
 }
 
 function print(app: Cli, outcome: PlanOutcome, forConfig: OpenTasks): ExitCode {
-  const { document, text, next, exit } = outcome;
+  const { document, text, effects, next, exit } = outcome;
+  // A playbook ends with the effects of all its runs.
+  const rows = effects && !app.isLed ? effectsText(effects) : [];
   const { tasks: changes = [], restartFaults: faults = [] } = forConfig;
   const tasks = [...(outcome.tasks ?? []), ...faults, ...changes];
   const restartFaults = [...(outcome.restartFaults ?? []), ...faults];
-  const lines = [text, ...tasks.map((task) => `Still to do: ${task}`)];
+  const lines = [text, ...rows, ...tasks.map((task) => `Still to do: ${task}`)];
   const open = { ...(restartFaults.length > 0 && { restartFaults }), ...(tasks.length > 0 && { tasks }) };
   app.out.result({ ...document, ...open }, () => lines.join('\n'), next);
   return exit === EXIT.done && faults.length > 0 ? EXIT.attention : exit;
@@ -294,7 +302,8 @@ export async function runPlan<P extends Plan, Connection>(
     : runs.resume(begun));
   let outcome: RunOutcome = 'interrupted';
   let finished: Promise<void> | undefined;
-  const finish = () => (finished ??= run.finish(outcome));
+  let result: RunResult | undefined;
+  const finish = () => (finished ??= run.finish(outcome, result && encodeRunResult(result)));
   const proposeResume = (event: string): void => {
     if (finished === undefined && app.isLed !== true)
       app.reporter.warn(`Run ${run.runId} ${event}. Resume it with \`vlog-dr runs resume ${run.runId}\`.`);
@@ -310,6 +319,8 @@ export async function runPlan<P extends Plan, Connection>(
   try {
     if (begun !== undefined) earlier = listSteps((await runs.show(begun)).records);
     applied = await kind.apply(saved.plan, (await target.openContext(saved.evidence, run)) as never);
+    const { effects = kind.summarize?.(plan).effects, isServing, tasks } = applied;
+    result = omitUndefined({ effects, isServing, tasks });
     outcome = 'done';
   } catch (error) {
     const failure = explainFailure(error, { ...run, steps: kind.steps(saved.plan).steps, earlier });
@@ -322,16 +333,17 @@ export async function runPlan<P extends Plan, Connection>(
   const { runId } = run;
   const steps = run.journal.report();
   const { tasks, restartFaults, exit } = applied;
+  const { effects } = result;
   const document = {
     ...saved.plan,
-    ...withEffects(kind, plan),
+    ...omitUndefined({ effects }),
     targetMetaStore,
     applied: true,
     runId,
     steps,
     ...applied.results,
   };
-  return { document, ...textAfter(applied, saved.evidence), tasks, restartFaults, exit };
+  return { document, ...textAfter(applied, saved.evidence), effects, tasks, restartFaults, exit };
 }
 
 /**

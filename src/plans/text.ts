@@ -15,9 +15,25 @@ export const SEVERITY_WORD = { critical: 'CRITICAL', warning: 'WARN', info: 'INF
 export function unsignedAssumption({ isSigned }: { readonly isSigned: boolean }): string[] {
   return listOf(
     !isSigned &&
-      'Only authorized writers have written to the repository. ' +
-        'It is unsigned, so this cannot be checked; `vlog-dr keys create` enables signing.',
+      `${UNSIGNED} It is unsigned, so this cannot be checked; \`vlog-dr keys create\` enables signing.`,
   );
+}
+
+const UNSIGNED = 'Only authorized writers have written to the repository.';
+
+/** Selects the assumptions that not every plan of this kind makes. `standing` has the first words of the others. */
+export function listDoubts(assumptions: readonly string[], standing: readonly string[]): string[] {
+  return assumptions.filter((one) => ![UNSIGNED, ...standing].some((start) => one.startsWith(start)));
+}
+
+/** Shows only the first of the problems that differ in nothing but the numbers of a log and its positions. */
+export function mergeAlike(problems: readonly string[]): string[] {
+  const toPattern = (one: string): string =>
+    /\blog \d+\b/i.test(one) ? one.replace(/(?<![\w.:-])\d+(_\d+)?\b/g, '#') : one;
+  return [...grouped(problems, toPattern).values()].map(([first = '', ...others]) => {
+    const logs = [...new Set(others.flatMap((one) => /\blog (\d+)\b/i.exec(one)?.[1] ?? []))];
+    return logs.length === 0 ? first : `${first} The same applies to ${logsText(logs)}.`;
+  });
 }
 
 /** A verdict holds only under its assumptions, so they are cut only if there is one for each of many logs. */

@@ -102,7 +102,8 @@ export class RunsDirectory implements RunStore {
   async show(runId: string): ReturnType<RunStore['show']> {
     const { head, records, planJson } = await this.#read(runId);
     const isAlive = (await currentHolder(this.#lock)) === runId;
-    return { head, records, planJson, summary: summarize(records, head, isAlive) };
+    const resultJson = await readText(join(this.#runs, runId, RESULT)).catch(() => undefined);
+    return { head, records, planJson, resultJson, summary: summarize(records, head, isAlive) };
   }
 
   /** `undefined` for a run of another cluster. */
@@ -160,8 +161,11 @@ export class RunsDirectory implements RunStore {
       throw error;
     });
     const journal = createJournal({ runId, sink: file, clock: this.#place.clock, earlier });
-    const finish = async (outcome: RunOutcome) => {
+    const finish = async (outcome: RunOutcome, resultJson?: string) => {
       try {
+        // Only the report needs this file, so a full disk must not fail a run that is complete.
+        if (resultJson !== undefined)
+          await ignoreDrError(() => replaceFile(join(this.#runs, runId, RESULT), resultJson), 'E_DISK');
         const end = file.append(toEndRecord(outcome, this.#place.clock.now()));
         // A failed run reports its own error, so ignore a failure here, even if the run failed because of the
         // journal.
@@ -181,6 +185,7 @@ export class RunsDirectory implements RunStore {
 
 /** The file in a run's directory that holds the id which the run gave to its cluster. */
 const SUCCESSOR = 'successor';
+const RESULT = 'result.json';
 
 async function readSuccessor(run: string): Promise<string | undefined> {
   return (await readText(join(run, SUCCESSOR)).catch(() => undefined))?.trim();

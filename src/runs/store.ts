@@ -16,7 +16,7 @@ export interface OpenRun {
   readonly runId: string;
   readonly journal: Journal;
   /** Records the end of the run and releases the lock. */
-  finish(outcome: RunOutcome): Promise<void>;
+  finish(outcome: RunOutcome, resultJson?: string): Promise<void>;
 }
 
 /**
@@ -38,6 +38,7 @@ export interface RunStore {
   show(runId: string): Promise<{
     readonly head: RunHead;
     readonly planJson: string;
+    readonly resultJson?: string | undefined;
     readonly records: readonly JournalRecord[];
     readonly summary: RunSummary;
   }>;

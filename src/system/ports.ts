@@ -41,6 +41,8 @@ export interface Reporter {
   stage(title: string): {
     update(detail: string): void;
     done(detail?: string): void;
+    /** Ends the stage without leaving a line. Only a terminal can do that. */
+    dismiss?(): void;
     failed(detail: string): void;
   };
   /** Prints one informational line immediately. */

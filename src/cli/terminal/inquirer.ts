@@ -90,9 +90,9 @@ export async function inquirerAsker(io: {
   };
 
   const line = async (question: GuidedQuestion): Promise<string | Navigation> => {
-    terminal.write(
-      `  (? explains${question.canGoBack ? ', < goes back' : ''}, Ctrl-C stops: you can resume later)\n`,
-    );
+    const help = question.kind === 'typed' ? '? shows the whole plan' : '? explains';
+    const keys = `  (${help}${question.canGoBack ? ', < goes back' : ''}, Ctrl-C stops: you can resume later)\n`;
+    terminal.write(keys);
     const typed = (await text(fitted(question.message, narrower))).trim();
     if (typed === '?') return 'explain';
     if (typed === '<' && question.canGoBack) return 'back';

@@ -142,10 +142,10 @@ export function spinnerReporter(terminal: Terminal, ora: (text: string) => Ora):
       const toText = (detail?: string) => escapeControls(withDetail(title, detail), terminal);
       const spinner = ora(toText()).start();
       running.push(spinner);
-      const end = (how: 'succeed' | 'fail') => (detail?: string) => {
+      const end = (how?: 'succeed' | 'fail') => (detail?: string) => {
         running.at(-1)?.stop();
         if (running.includes(spinner)) running.splice(running.indexOf(spinner), 1);
-        spinner[how](toText(detail));
+        if (how !== undefined) spinner[how](toText(detail));
         running.at(-1)?.start();
       };
       return {
@@ -153,6 +153,7 @@ export function spinnerReporter(terminal: Terminal, ora: (text: string) => Ora):
           spinner.text = toText(detail);
         },
         done: end('succeed'),
+        dismiss: end(),
         failed: end('fail'),
       };
     },

@@ -186,7 +186,7 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
   const putBack =
     'Put the missing records back from an earlier version or a replica of the bucket. ' +
     'Run `vlog-dr doctor` to check whether a lifecycle rule deletes them.';
-  const advice = needed ? [next] : listOf(isDamaged && upload, isIncomplete && putBack);
+  const advice = needed ? listOf(!app.isLed && next) : listOf(isDamaged && upload, isIncomplete && putBack);
   return [...verdicts, ...truncateLines(problems), ...advice].join('\n');
 }
 

@@ -15,6 +15,8 @@ const nodeSchema = z.strictObject({
   address: z.string(),
   /** The directory that the node reports. It is used if the configuration names none. */
   dataDir: z.string().exactOptional(),
+  /** Set if the node reports that it has no separate write-ahead log. */
+  hasOneDirectory: z.literal(true).exactOptional(),
   /** The cluster whose data the node holds. */
   fingerprint: fingerprintSchema,
   /**
@@ -154,12 +156,13 @@ function describeRescue(
 
 function planNode(
   { name, address, other }: NodeContents,
-  { backedUp, baseDirs, isStandby }: EmptyingState,
+  { backedUp, baseDirs, withOneDirectory, isStandby }: EmptyingState,
 ): PlannedNode {
   return {
     name,
     address,
     ...omitUndefined({ dataDir: baseDirs.get(address) }),
+    ...(withOneDirectory?.includes(address) && { hasOneDirectory: true }),
     fingerprint: String(other?.fingerprint ?? backedUp.fingerprint),
     mayHoldOldRecords: !isStandby && (other?.mayHaveOldRecords ?? true),
     mayHoldNewWork: other?.mayHaveWork ?? false,

@@ -26,6 +26,8 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly storeKind: StoreKind;
   /** The absolute `base-dir` of each node that reports one, by address. */
   readonly baseDirs: ReadonlyMap<string, string>;
+  /** The addresses of the nodes that report no separate write-ahead log. */
+  readonly withOneDirectory?: readonly string[];
   /** Whether a running node reports `auto-provision = true`. */
   readonly provisionsItself: boolean;
   /** Whether a standby was promoted in place of the configured cluster. */
@@ -58,10 +60,13 @@ export async function observeForEmptying(connection: RestateConnection): Promise
   const remains = await observeRemains({ ...context, backedUp, skipsRemoteDirectories: false });
   const { controlledBy, locations } = context.processControl;
   const [observed, settings] = await Promise.all([observeAllNodes(context), context.cluster.settings()]);
-  const baseDirs = observed.flatMap(({ address }) => {
-    const { baseDir } = settings.find(({ nodeId }) => nodeId === identAt(observed, address)?.node?.id) ?? {};
-    return baseDir?.startsWith('/') ? [[address, baseDir] as const] : [];
+  const reported = observed.flatMap(({ address }) => {
+    const own = settings.find(({ nodeId }) => nodeId === identAt(observed, address)?.node?.id);
+    return own === undefined ? [] : { ...own, address };
   });
+  const baseDirs = reported.flatMap(({ address, baseDir }) =>
+    baseDir?.startsWith('/') ? [[address, baseDir] as const] : [],
+  );
   const promotion =
     context.backups && (await readPromotion(context.backups.repository, backedUp.fingerprint));
   const standby = await ignorePortError(() => readState(context.cluster));
@@ -86,6 +91,7 @@ export async function observeForEmptying(connection: RestateConnection): Promise
     isCopy: (await findStagingCopy(context, { nodes: observed })) !== undefined,
     halfRestored,
     baseDirs: new Map(baseDirs),
+    withOneDirectory: reported.flatMap(({ address, logWalDir }) => (logWalDir === undefined ? address : [])),
     backedUp,
     remains: { ...remains, nodes },
     answering: listAnswered(observed).map(({ address }) => address),

@@ -4,6 +4,7 @@ import { EXIT } from '../../core/errorCatalogue.ts';
 import { formatTime } from '../../core/moment.ts';
 import type { Advice } from '../../core/text.ts';
 import { adviceText, listed, listOf, momentText } from '../../core/text.ts';
+import type { PlanSummary } from '../../plans/effects.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import { planner, runProcedure } from '../../plans/steps.ts';
 import { actionsText, titleOf } from '../../plans/text.ts';
@@ -44,6 +45,25 @@ function describeNode({ cluster }: EmptyNodesPlan, node: PlannedNode): string {
   return `  ${name} at ${address}: ${contents}`;
 }
 
+function summarize({
+  nodes,
+  dataUntil,
+  unarchived = [],
+  assumptions,
+  isForStandby,
+}: EmptyNodesPlan): PlanSummary {
+  const names = listed(nodes.map(({ name }) => name));
+  const situation = listOf(
+    `Plan: stop ${names}, and move the data aside for a ${isForStandby ? 'standby' : 'restore'}. Nothing is deleted.`,
+    dataUntil !== undefined && `The repository has the data up to ${momentText(dataUntil)}.`,
+  );
+  const logs = listOf(
+    nodes.length > 0 && `Any work that stays only on ${names} is not restored.`,
+    ...unarchived,
+  );
+  return { effects: { logs }, brief: { situation, doubts: assumptions } };
+}
+
 function emptyNodesText(plan: EmptyNodesPlan): string {
   const { nodes, dataUntil, problems, decision } = plan;
   const missing = missingFlags(plan);
@@ -61,6 +81,7 @@ function emptyNodesText(plan: EmptyNodesPlan): string {
 export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
   steps: emptyNodesSteps,
   text: emptyNodesText,
+  summarize,
   next: (plan, typed) => (plan.decision === 'nothing to do' ? RESTORE : nextByDecision(plan, typed)),
   wayWithoutLoss: (plan) =>
     hasConsent(missingFlags(plan), 'accept-loss') ? adviseKeeping(plan.keptBy) : undefined,
@@ -81,6 +102,8 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
     const names = listed(plan.nodes.map(({ name }) => name));
     return {
       results: unread.length > 0 ? { setAsideAs, unread } : { setAsideAs },
+      // The restore that follows says which work is lost.
+      effects: { logs: unread },
       text: listOf(
         // Only a restart shows whether the operator has run the printed commands.
         plan.startsNodes || context.processControl.controlledBy === 'tool'

@@ -48,6 +48,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results, health, moved, durationMs },
+      isServing: results.every(({ writable }) => writable),
       text: listOf(forcedText(plan, forced), await admin.describeCopies()).join('\n'),
       tasks: listTasks(plan),
       restartFaults: listUrgentTasks(plan),

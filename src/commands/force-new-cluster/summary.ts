@@ -2,7 +2,7 @@ import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { listOf, plural } from '../../core/text.ts';
 import { describeStoreEffects } from '../../engines/metastore/newCluster/effects.ts';
 import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
-import { listHostAssumptions } from '../../engines/metastore/newCluster/problems.ts';
+import { listHostAssumptions, listUninspected } from '../../engines/metastore/newCluster/problems.ts';
 import { summarizeHosts, summarizeMembers } from '../../engines/metastore/newCluster/text.ts';
 import type { PlanSummary } from '../../plans/effects.ts';
 import { summarizeRebuild } from '../rebuild-metastore/index.ts';
@@ -18,12 +18,16 @@ export function summarizeNewCluster(plan: ForceNewClusterPlan): PlanSummary {
     protection: [...(ofLogs.protection ?? []), ...protection],
   };
   const chosen = plan.survivors.find((one) => one.chosen);
-  if (brief === undefined || plan.start !== 'survivor' || chosen === undefined) return { effects };
+  if (brief === undefined || plan.start === 'running') return { effects };
   const store = `${metaStoreTraits(plan.engine).fullNoun} of ${plural(listPlaced(plan).length, 'member')}`;
-  const situation = [
+  const source = chosen === undefined ? 'without old data' : `from the data of ${chosen.name}, which is kept`;
+  const situation = listOf(
+    `Plan: build a new ${store} ${source}.`,
     ...summarizeMembers(plan.members),
     ...summarizeHosts(plan),
-    `Plan: build a new ${store} from the data of ${chosen.name}, which is kept.`,
-  ];
-  return { effects, brief: { situation, doubts: listHostAssumptions(plan) } };
+    plan.rebuild.servers.some(({ state }) => state !== 'answered') && brief.situation.at(-1),
+  );
+  // The operator cannot check the directories of the printed commands without the plan's steps.
+  const doubts = [...brief.doubts, ...listHostAssumptions(plan)];
+  return { effects, brief: listUninspected(plan).length > 0 ? undefined : { situation, doubts } };
 }

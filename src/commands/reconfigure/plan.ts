@@ -7,6 +7,7 @@ import { refuseByDecision } from '../../plans/flow.ts';
 import { planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { LogCommand } from '../shared/severalLogs.ts';
+import { summarizeLogPlans } from '../shared/severalLogs.ts';
 import { applyReconfigure, reconfigureSteps } from './apply.ts';
 import { draftReconfigure, type ReconfigurePlan, type ReconfigureResult } from './draft.ts';
 
@@ -16,6 +17,8 @@ export const reconfigureKind: LogCommand<ReconfigurePlan, ReconfigureResult> = {
   steps: reconfigureSteps,
   command: 'reconfigure',
   summary: reconfigureSummary,
+  describeEffects: () => ({ logs: [] }),
+  summarize: (plan) => summarizeLogPlans(reconfigureKind, [plan], plan),
   isClean: ({ asWished }) => asWished,
   text: reconfigureText,
   refuseAll: refuseWithoutNodeset,
@@ -27,6 +30,7 @@ export const reconfigureKind: LogCommand<ReconfigurePlan, ReconfigureResult> = {
     const result = await applyReconfigure({ cluster, plan, journal });
     return {
       results: { result },
+      isServing: true,
       text: reconfiguredText(plan, result),
       next: result.asWished ? undefined : 'run the same command again.',
       exit: result.asWished ? EXIT.done : EXIT.attention,

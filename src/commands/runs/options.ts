@@ -25,6 +25,16 @@ export const runs = [
     load: async () => (await import('./command.ts')).runsShowCommand,
   },
   {
+    path: 'runs report',
+    args: '[ID]',
+    summary: 'print the report of an incident',
+    description:
+      'Prints the recovery time, the loss, the consents and the open tasks as Markdown. It covers the given run, or the ' +
+      'newest one, and all runs on this machine that follow each other within two hours.',
+    examples: ['vlog-dr runs report > incident.md'],
+    load: async () => (await import('./incidentReport.ts')).runsReportCommand,
+  },
+  {
     path: 'runs resume',
     args: '<ID>',
     summary: 'resume a run that was killed or interrupted',

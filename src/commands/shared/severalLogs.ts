@@ -1,5 +1,6 @@
 import { type Options, parseLogId } from '../../cli/options.ts';
 import { commandOn, consentFlags } from '../../core/commandLine.ts';
+import { missingFlags } from '../../core/consent.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
 import { DrError, isFailure, refusal, usageError } from '../../core/errors.ts';
 import { commandFor, verbFor } from '../../core/findings/causes.ts';
@@ -9,15 +10,17 @@ import type { LogState } from '../../core/findings/native/clusterState.ts';
 import type { LogId } from '../../core/ids.ts';
 import { lastSegment, type Segment } from '../../core/native/chain.ts';
 import type { ServerStatus } from '../../core/native/logletState.ts';
-import { plural } from '../../core/text.ts';
+import { logsText, plural } from '../../core/text.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import type { Connection } from '../../engines/native/connection.ts';
 import { judge } from '../../engines/native/observe/clusterState.ts';
 import type { LogServer } from '../../log/logServer.ts';
 import { listChanges } from '../../plans/effect.ts';
+import type { Effects, PlanSummary } from '../../plans/effects.ts';
 import { finishPlan, type PlanApp, refuseByDecision } from '../../plans/flow.ts';
 import { type Draft, hasWork } from '../../plans/plan.ts';
 import { forLog, listActions, type Procedure, runProcedure } from '../../plans/steps.ts';
+import { abridge, byLogs } from '../../plans/text.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
 import type { Applying, NativePlanKind } from './planTarget.ts';
@@ -40,6 +43,8 @@ export function requireLogNames(names: readonly string[], options: Options<'seal
 export interface LogCommand<P extends LogPlan, Result = unknown> extends NativePlanKind<P> {
   readonly command: SeveralLogsPlan['command'];
   summary(plan: P): string;
+  /** What applying these plans gives up. */
+  describeEffects(plans: readonly P[]): Effects;
   readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
   /** Whether the result for one log needs no attention. */
   isClean(result: Result): boolean;
@@ -250,12 +255,31 @@ async function applyPart<P extends LogPlan>(
   }
 }
 
+/** `whole` is the plan that is applied: the only one of `plans`, or the one that combines them. */
+export function summarizeLogPlans<P extends LogPlan>(
+  verb: LogCommand<P>,
+  plans: readonly P[],
+  whole: Pick<LogPlan, 'problems' | 'assumptions'>,
+): PlanSummary {
+  // A plan that only lacks its consents must show what they would give up.
+  const wanted = plans.filter((plan) => hasWork(plan) || missingFlags(plan).length > 0);
+  const situation = [
+    `Plan: ${verb.command} ${logsText(wanted.map(({ logId }) => logId))}.`,
+    ...abridge(byLogs(wanted.map((plan) => ({ logId: plan.logId, text: verb.summary(plan) }))), false),
+  ];
+  // The summary and the effects say this once for all logs.
+  const problems = whole.problems.filter((one) => !/^Loglet \w+ cannot be sealed, because some/.test(one));
+  const brief = { situation, problems, doubts: whole.assumptions };
+  return { effects: verb.describeEffects(wanted), brief: wanted.length > 0 ? brief : undefined };
+}
+
 export function severalLogsKind<P extends LogPlan>(verb: LogCommand<P>): NativePlanKind<SeveralLogsPlan<P>> {
   return {
     steps: ({ logs }) => ({
       steps: logs.filter(hasWork).flatMap((log) => forLog(log.logId, verb.steps(log).steps)),
     }),
     text: (plan, out) => severalLogsText(plan, verb, out),
+    summarize: (plan) => summarizeLogPlans(verb, plan.logs, plan),
     wayWithoutLoss: ({ logs }, typed) =>
       logs.map((log) => verb.wayWithoutLoss?.(log, typed)).find((advice) => advice !== undefined),
     exitCode: ({ logs, unplanned }) =>
@@ -277,6 +301,7 @@ export function severalLogsKind<P extends LogPlan>(verb: LogCommand<P>): NativeP
       );
       return {
         results: { results },
+        ...(plan.command === 'reconfigure' && { isServing: isWhole }),
         text: severalDoneText(plan, results),
         next:
           sealed.length > 0

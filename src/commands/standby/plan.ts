@@ -2,6 +2,7 @@ import { nextCommand } from '../../core/commandLine.ts';
 import { omitUndefined } from '../../core/compare.ts';
 import { hasConsent, missingFlags } from '../../core/consent.ts';
 import { EXIT } from '../../core/errorCatalogue.ts';
+import { describeSourceEffects } from '../../core/restate/application/producers.ts';
 import { SEED_AGAIN } from '../../core/restate/standby/standby.ts';
 import { listOf } from '../../core/text.ts';
 import { openStandby } from '../../engines/clusters/connection.ts';
@@ -18,7 +19,13 @@ import { describeArchiveAge, planText, promotedText, summarizeLoss } from './tex
 export const promoteKind: RestatePlanKind<PromotePlan> = {
   steps: promoteSteps,
   text: planText,
-  summarize: (plan) => ({ effects: { logs: [summarizeLoss(plan.loss), ...describeArchiveAge(plan)] } }),
+  summarize: (plan) => ({
+    effects: {
+      logs: [summarizeLoss(plan.loss), ...describeArchiveAge(plan)],
+      outside: describeSourceEffects(plan),
+    },
+    ...(plan.loss && { restoredTo: plan.loss.at }),
+  }),
   // A command that can be pasted must not claim that a running production is fenced.
   next: (plan, typed) =>
     plan.decision === 'refuse' && hasConsent(plan.needs, 'production-fenced')
@@ -51,6 +58,7 @@ export const promoteKind: RestatePlanKind<PromotePlan> = {
       plan.subscriptions !== undefined && !done.pausedSubscriptions?.every(({ isResumed }) => isResumed);
     return {
       results: promoted,
+      isServing,
       text: promotedText(plan, promoted, connection.config.file),
       next: nextCommand('backup', '--follow'),
       exit: isServing && !isPaused && plan.producers === undefined ? EXIT.done : EXIT.attention,

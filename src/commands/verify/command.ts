@@ -51,7 +51,7 @@ async function verifyAll(app: App, options: Options<'verify'>): Promise<ExitCode
     connection.engine === 'restate'
       ? await verifyRestate({ ...connection, probe })
       : await verify(connection.cluster, { release, acceptLoss: losses.expand });
-  app.out.result(result, () => verifyText(result), nextAfterVerify(result));
+  app.out.result(result, () => verifyText(result, app.isLed), nextAfterVerify(result));
   return VERDICT_EXIT[result.verdict];
 }
 

@@ -16,13 +16,17 @@ const MARK: Readonly<Record<VerifyProblem['weighs'], string>> = { loss: 'LOST', 
 const LISTED = 50;
 
 /** Formats a summary of the data that was read, and the problems found. */
-export function verifyText(result: Verification): string {
-  const { problems, released, accepted, completed = [], cluster } = result;
+export function verifyText(result: Verification, isLed = false): string {
+  const { released, accepted, completed = [], cluster } = result;
+  // A playbook ends with an assessment, which reports these.
+  const problems = result.problems.filter(
+    ({ code }) => !isLed || (code !== 'SERVER_UNREACHABLE' && code !== 'LOSS_RECORDED'),
+  );
   const all = [...groupFindings(problems), ...problems.filter(({ code }) => code === undefined)];
   const shown = all.slice(0, LISTED);
   return listOf(
     `${cluster.name}: ${headline(result)}`,
-    ...describeChecked(result),
+    ...describeChecked(result).slice(0, isLed ? 1 : undefined),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
     ...completed.map((one) => `Log ${one.logId}: added ${intervals([one])} to the copy on ${one.server}.`),

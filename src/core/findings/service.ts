@@ -59,7 +59,7 @@ function forWhom(logs: Served['logs'], findings: Served['findings']): string[] {
   if (has('METASTORE_LOST', 'METASTORE_UNREACHABLE', 'REGISTER_UNREADABLE')) {
     const hidden = logs.filter(({ chainFrom }) => chainFrom === 'evidence').map(({ logId }) => logId);
     return hidden.length === 0 || hidden.length === logs.length
-      ? ['That applies only to running clients. New clients cannot find any log.']
+      ? ['Only running clients can use the logs, because new clients cannot find them.']
       : [`New clients cannot find ${logsText(hidden)}.`];
   }
   if (has('METASTORE_STALE'))

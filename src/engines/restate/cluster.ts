@@ -327,9 +327,10 @@ export interface NodeControl {
   setPartitionsAside(node: NodeLocation, runId: string): Promise<void>;
   /**
    * Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node.
-   * It also renames the files of a separate write-ahead log. Deletes nothing.
+   * It also renames the files of a separate write-ahead log. Deletes nothing. `hasOneDirectory` means that the node has
+   * reported no such log.
    */
-  setDataAside(node: NodeLocation, runId: string): Promise<void>;
+  setDataAside(node: NodeLocation, runId: string, hasOneDirectory?: boolean): Promise<void>;
   start(node: NodeLocation): Promise<void>;
   /** Reads from a stopped node's directory which node and cluster it belongs to. Never opens a database. */
   marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;

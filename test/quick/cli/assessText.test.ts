@@ -66,8 +66,8 @@ it('lists the worst finding first and the next command last when the MetaStore i
   const text = printedAssessment(await assess(ops));
   expect(text).toMatchInlineSnapshot(`
     "test: CRITICAL. Log 1 takes no appends, but positions 0 to 4 can be read.
-    Unreachable servers may hold more entries. That applies only to running clients.
-    New clients cannot find any log.
+    Unreachable servers may hold more entries. Only running clients can use the
+    logs, because new clients cannot find them.
       CRITICAL METASTORE_LOST: The register of log 1 is empty, but 3 segments of the
                log exist. Its chain can be rebuilt (verdict: unproven). The servers
                that answer may not hold all of its entries. Do not create the log

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assessmentPage } from '../../../src/commands/assess/page/page.ts';
-import { fenced, list, report, section, table } from '../../../src/guide/report.ts';
+import { fenced, list, report, section, table } from '../../../src/core/markdown.ts';
 import { saying } from '../../support/assessment.ts';
 
 const tagsOf = (page: string) => [...page.matchAll(/<\/?([a-z0-9]+)/gi)].map(([tag]) => tag);

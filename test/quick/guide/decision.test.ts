@@ -20,8 +20,8 @@ function open({ interactive = true, ...options } = {}) {
 
 test('shows each effect, problem and doubt once, in place of the whole plan', () => {
   expect(open()({ effects: LOSSLESS, brief: BRIEF }, { problems: ['A key is older.', 'm2 may run.'] })).toBe(
-    'Plan: a new etcd. Your logs Nothing is lost. Other applications A key is older. ' +
-      'Attention m2 may run. Attention All hosts are installed.',
+    'Plan: a new etcd. ! m2 may run. ! All hosts are installed. ' +
+      'Your logs Nothing is lost. Other applications A key is older.',
   );
 });
 

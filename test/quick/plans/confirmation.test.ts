@@ -147,5 +147,5 @@ it('the decision on a new etcd says what other applications lose', async () => {
   const { plan } = decodePlanFile(name, readFileSync(new URL(name, SAVED), 'utf8'));
   const survivors = plan.survivors.map((one) => ({ ...one, otherKeys: 3 }));
   const lastScreen = (await confirmation({ ...plan, survivors })).split('\n').slice(-24).join('\n');
-  expect(wordsOf(lastScreen)).toMatch(/Other applications 3 keys .* Later writes to these keys/);
+  expect(wordsOf(lastScreen)).toMatch(/Other applications 3 keys .* any later writes are lost/);
 });

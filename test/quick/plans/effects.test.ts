@@ -1,5 +1,12 @@
 import { expect, test } from 'vitest';
-import { consentsText, describeRebuiltLogs, effectsText } from '../../../src/plans/effects.ts';
+import {
+  combineEffects,
+  consentsText,
+  describeRebuiltLogs,
+  effectsText,
+  NOTHING_LOST,
+} from '../../../src/plans/effects.ts';
+import { mergeAlike } from '../../../src/plans/text.ts';
 
 const whole = { logId: '1', verdict: 'proven', loss: { lost: [] } };
 const unproven = { logId: '2', verdict: 'unproven', loss: { lost: [] } };
@@ -34,4 +41,20 @@ test('does not count the loss of a log that is left out', () => {
   expect(describe(whole, { ...damaged, decision: 'left out' })).toBe(
     'Nothing is lost. This is proven. The plan leaves out log 2.',
   );
+});
+
+test('does not say that nothing is lost if another run of the incident has lost something', () => {
+  const [whole, lossy] = [{ logs: [NOTHING_LOST] }, { logs: ['Log 1 may lose positions from 5 on.'] }];
+  expect(combineEffects([whole, whole]).logs).toEqual(whole.logs);
+  expect(combineEffects([lossy, whole]).logs).toEqual(lossy.logs);
+});
+
+test('says once what applies to several logs, but keeps apart what applies to different nodes', () => {
+  const later = (id: number, node: string) => `Log ${id} may continue after segment ${id + 2} on ${node}.`;
+  expect(mergeAlike([later(0, 'n1'), later(1, 'n1'), later(2, 'n2'), 'N2 is down.', 'N3 is down.'])).toEqual([
+    `${later(0, 'n1')} The same applies to log 1.`,
+    later(2, 'n2'),
+    'N2 is down.',
+    'N3 is down.',
+  ]);
 });

@@ -105,6 +105,7 @@ const PURE = [
   'src/core/',
   'src/commands/',
   'src/config/members.ts',
+  'src/plans/effects.ts',
   'src/engines/metastore/admin.ts',
   'src/engines/restate/format/',
   'src/engines/native/reconfigure/placement.ts',

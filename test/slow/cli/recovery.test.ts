@@ -56,7 +56,7 @@ describe('rebuild-metastore and apply', () => {
     expect(stdout).toMatch(
       /^Log 1: PROVEN, 3 segments become version 1003 \(raised above all cached chains\)$/m,
     );
-    expect(stdout).toMatch(/^ {2}Safe: from 0 on$/m);
+    expect(stdout).toMatch(/^ {2}Entries that are kept: from 0 on$/m);
     expect(stdout).toMatch(/^ {2}\d\. Write the chain of 3 segments as version 1003\.$/m);
     expect(stdout).toMatch(/^This plan assumes:$/m);
     const asked = await run('apply', file);

@@ -88,6 +88,7 @@ const STORY: readonly (readonly [name: string, line: string])[] = [
   ['rebuild-metastore', 'rebuild-metastore --from-loglets --plan-out DIR/plan.json'],
   ['rebuild-metastore', 'apply DIR/plan.json --yes'],
   ['runs list', 'runs list'],
+  ['runs report', 'runs report'],
   ['sandbox start', 'sandbox start s1'],
   ['fence', 'fence'],
   ['fence', 'fence --apply --yes'],

@@ -49,7 +49,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     expect(await terminal.asks(/Begin\?/)).toMatch(/without\s+a\s+backup/);
     await terminal.press('Enter');
     expect(await terminal.asks(/to apply:/)).toMatch(
-      /Your logs +Nothing is lost\. This is proven\.\s+\(\? explains.*\s+\? Type the/,
+      /Your logs +Nothing is lost\. This is proven\.\s+\(\? shows the whole plan.*\s+\? Type the/,
     );
     await terminal.type('sandbx');
     expect(await terminal.asks(/to apply:/)).toMatch(/That is not "sandbox"\. Nothing was changed\./);

@@ -30,6 +30,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results },
+      isServing: results.length > 0 && results.every(({ writable }) => writable),
       text: restoredText(plan, results),
       next: nextAfterRebuild(plan),
       exit: isWhole ? exitOfRebuild(plan) : EXIT.attention,

@@ -1,5 +1,7 @@
+import { settleText } from '../../../core/native/reconstruct/text.ts';
 import { listOf, logsText } from '../../../core/text.ts';
 import { describeRebuiltLogs, type PlanSummary } from '../../../plans/effects.ts';
+import { abridge, byLogs, listDoubts } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
 import { serversText } from './text.ts';
 
@@ -21,28 +23,32 @@ export function summarizeRebuild(plan: RebuildPlan): PlanSummary {
     `Plan: rebuild the MetaStore of ${plan.cluster.name} from the LogServers.`,
     serversText(plan),
   ];
-  return { effects, brief: isPlain(plan) ? { situation, doubts: [] } : undefined };
+  const unproven = logs.flatMap(({ logId, problems, wouldSettle }) =>
+    problems.length === 0
+      ? []
+      : { logId, text: `${problems.map(({ message }) => message).join(' ')}${settleText(wouldSettle)}` },
+  );
+  const doubts = [...abridge(byLogs(unproven), false), ...listDoubts(plan.assumptions, STANDING)];
+  return { effects, brief: isUsual(plan) ? { situation, doubts } : undefined };
 }
 
-/** Whether every server has answered and agrees, so that only the standing assumptions apply. */
-function isPlain({
-  servers,
-  logs,
-  rejectedEvidence,
-  missingLogs,
-  unlistedLogsMayBeOn,
-}: RebuildPlan): boolean {
+const STANDING = [
+  'This cluster never had a server',
+  'From now on, no new disk is admitted',
+  "No server's data was restored from an older copy.",
+  'The objects of the restored segments are intact.',
+  'The old MetaStore, and every client that could write to it,',
+];
+
+/** Forks, rejected evidence and entries that only the repository has need the plan's own text. */
+function isUsual({ logs, rejectedEvidence }: RebuildPlan): boolean {
   return (
-    servers.every(({ state }) => state === 'answered') &&
     rejectedEvidence.length === 0 &&
-    (missingLogs ?? unlistedLogsMayBeOn) === undefined &&
     logs.every(
       (log) =>
-        log.verdict === 'proven' &&
-        log.tooLarge === undefined &&
-        [log.loss.lost, log.problems, log.changes, log.sides, log.abandoned].every(
-          ({ length }) => length === 0,
-        ),
+        log.verdict !== 'contradiction' &&
+        (log.tooLarge ?? log.restorableTo ?? log.outsideChainTo) === undefined &&
+        [log.changes, log.sides, log.abandoned].every(({ length }) => length === 0),
     )
   );
 }

@@ -173,7 +173,7 @@ const RENEWED = 'its register is correct, and gets the new generation';
 function decisionText(log: LogPlan): string {
   switch (log.decision) {
     case 'install': {
-      if (log.renewed) return `its register is correct, and is renewed as version ${log.version}`;
+      if (log.renewed) return 'its chain stays as it is';
       const before = log.registerBefore === null ? '' : `, replacing version ${log.registerBefore.version}`;
       const { length } = log.segments;
       const segments = `${plural(length, 'segment')} ${inflect(length, 'becomes', 'become')}`;
@@ -257,7 +257,7 @@ function lossText(log: LogPlan, wholeRestore: NextCommand | undefined): string[]
   const { safe, unknownOutcomeResolved: retained } = log.loss;
   const { gone, silent, unknown } = lossesOf(log);
   return listOf(
-    safe.length > 0 && `  Safe: ${intervals(safe)}`,
+    safe.length > 0 && `  Entries that are kept: ${intervals(safe)}`,
     retained.length > 0 && `  Stored, perhaps never acknowledged, kept: ${intervals(retained)}`,
     unknown.length > 0 && `  POSSIBLY LOST: ${intervals(unknown)}`,
     silent.length > 0 && `  LOST unless unreachable servers return: ${intervals(silent)}`,

@@ -6,27 +6,25 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { adviseStarting, adviseStartingFirst } from '../../../core/findings/restate/silentNodes.ts';
 import { needsAttention } from '../../../core/restate/application/applicationText.ts';
-import { describeSourceEffects } from '../../../core/restate/application/producers.ts';
 import { isIncomplete, needsConsent } from '../../../core/restate/application/recoveredServices.ts';
 import { RESUME_FLAG } from '../../../core/restate/application/subscriptions.ts';
 import { type Advice, adviceText, capital, listOf } from '../../../core/text.ts';
 import { adviseKeepingData } from '../../../engines/metastore/newCluster/advice.ts';
-import { describeStoreEffects } from '../../../engines/metastore/newCluster/effects.ts';
 import { leavesWork } from '../../../engines/metastore/newCluster/plan.ts';
 import { listUrgentTasks } from '../../../engines/metastore/newCluster/problems.ts';
 import { listTasks } from '../../../engines/metastore/newCluster/tasks.ts';
-import { describeLostPositions, type Effects } from '../../../plans/effects.ts';
 import { nextByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { completePlan, runProcedure } from '../../../plans/steps.ts';
 import type { RestatePlanKind } from '../../shared/planTarget.ts';
 import { registersSteps } from './apply.ts';
 import { draftRegisters, type RegistersPlanInput } from './draft.ts';
 import { leavesPaused } from './eventSourcesText.ts';
-import { adviseSaving, listDiscarded, nameRegisters } from './onlyCopies.ts';
+import { adviseSaving, listDiscarded } from './onlyCopies.ts';
 import { registersRequirements } from './requirements.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
-import { registersText, verdictText, writtenText } from './text.ts';
+import { describeEffects, summarizeRegisters } from './summary.ts';
+import { registersText, writtenText } from './text.ts';
 
 /** `ifNotReplaced` is the assumption to state if the repository could not show whether the cluster was replaced. */
 export function planRegisters(input: RegistersPlanInput & { readonly ifNotReplaced?: string | undefined }) {
@@ -36,7 +34,7 @@ export function planRegisters(input: RegistersPlanInput & { readonly ifNotReplac
 }
 
 export const registersKind: RestatePlanKind<RegistersPlan> = {
-  summarize: (plan) => ({ effects: describeEffects(plan) }),
+  summarize: summarizeRegisters,
   steps: registersSteps,
   text: (plan, { isVerbose }) => registersText(plan, isVerbose),
   hidesEvidence: true,
@@ -77,6 +75,8 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
         }),
         ...applied,
       },
+      effects: describeEffects(done, applied.services),
+      isServing: applied.results.every(({ writable }) => writable),
       text: listOf(writtenText(done, applied), await admin?.describeCopies()).join('\n'),
       tasks: done.newEtcd ? listTasks(done.newEtcd) : [],
       restartFaults: done.newEtcd ? listUrgentTasks(done.newEtcd) : [],
@@ -85,27 +85,6 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
     };
   },
 };
-
-function describeEffects(plan: RegistersPlan): Effects {
-  const { logs, verdict, needs, unknowns, newEtcd } = plan;
-  const discarded = listDiscarded(needs);
-  // On Restate, the records in `possiblyLost` are kept.
-  const positions = describeLostPositions(
-    logs.map(({ logId, loss }) => ({ logId, loss: { lost: loss.lost } })),
-  );
-  const isWhole = positions === undefined && verdict === 'proven';
-  return {
-    logs: listOf(
-      positions ?? (isWhole ? 'No record is lost.' : 'No loss of records is known.'),
-      `The verdict is ${verdictText(plan)}.`,
-      discarded.length > 0 &&
-        `The plan gives up ${nameRegisters(discarded)} of which only the partitions had a copy.`,
-      ...unknowns.map(({ what }) => `Not known: ${what}.`),
-    ),
-    outside: describeSourceEffects(plan),
-    ...(newEtcd && describeStoreEffects(newEtcd)),
-  };
-}
 
 function adviseAfterApply(plan: RegistersPlan, applied: Omit<RegistersOutcome, 'plan'>): Advice {
   const { results, services = [] } = applied;

@@ -15,7 +15,7 @@ import { RISK_OF_WRONG_END } from '../../../core/restate/rebuild/undecidedEnds.t
 import { nameInForce } from '../../../core/restate/rebuild/withheldDeployments.ts';
 import { notJoined, versionsText } from '../../../core/restate/text.ts';
 import { SCHEMA } from '../../../core/restate/values.ts';
-import { anyOfText, intervals, listOf, logsText, names, plural } from '../../../core/text.ts';
+import { anyOfText, intervals, listed, listOf, logsText, names, plural } from '../../../core/text.ts';
 import {
   describeState,
   summarizeHosts,
@@ -23,7 +23,7 @@ import {
   summarizeSurvivors,
 } from '../../../engines/metastore/newCluster/text.ts';
 import { describeUnconfirmed } from '../../../engines/restate/observe/tails.ts';
-import { byLogs, endingText, MOST_IN_FULL, titleOf } from '../../../plans/text.ts';
+import { byLogs, endingText, MOST_IN_FULL, mergeAlike, titleOf } from '../../../plans/text.ts';
 import { describePlannedSources, describeSourcesAfter } from './eventSourcesText.ts';
 import { awaitsCheck, listDoubtedNodes } from './pendingEnds.ts';
 import type { RegistersPlan } from './schema.ts';
@@ -40,7 +40,9 @@ export function registersText(plan: RegistersPlan, isVerbose: boolean): string {
       `NOT KNOWN: ${what}. ${consequence}`,
       `  Possible sources: ${supply}.`,
     ]),
-    ...endingText(plan, { hasUnresolved: plan.verdict !== 'proven' }),
+    ...endingText(isVerbose ? plan : { ...plan, problems: mergeAlike(plan.problems) }, {
+      hasUnresolved: plan.verdict !== 'proven',
+    }),
   ).join('\n');
 }
 
@@ -54,7 +56,10 @@ function evidenceText(plan: RegistersPlan): string[] {
 }
 
 function summarizeEvidence(plan: RegistersPlan): string[] {
-  const { newEtcd, nodes, registers } = plan;
+  return [...summarizeParts(plan), ...describeSources(plan.registers), ...plainTogether(plan)];
+}
+
+export function summarizeParts({ newEtcd, nodes }: RegistersPlan): string[] {
   const states = [...grouped(nodes, nodeState)].map(
     ([state, own]) => `${names(own.map(({ name }) => name))} ${state}`,
   );
@@ -63,8 +68,6 @@ function summarizeEvidence(plan: RegistersPlan): string[] {
     ...summarizeHosts(newEtcd),
     ...summarizeSurvivors(newEtcd?.survivors ?? []),
     states.length > 0 && `Nodes: ${states.join('; ')}`,
-    ...summarizeRegisters(registers),
-    ...plainTogether(plan),
   );
 }
 
@@ -118,9 +121,14 @@ function nodesText({ nodes }: RegistersPlan): string[] {
   });
 }
 
-function summarizeRegisters(registers: RegistersPlan['registers']): string[] {
+/** A source is followed by a comma and by the changes that were made to its registers. */
+function describeSources(registers: RegistersPlan['registers']): string[] {
   const sources = new Set(registers.flatMap(({ action, from }) => (action === 'write' ? from : [])));
-  return listOf(sources.size > 0 && `The registers come from: ${[...sources].join('; ')}.`);
+  const texts = [...grouped([...sources], (from) => from.split(', ', 1).join())].map(([name, own]) => {
+    const changes = own.flatMap((from) => from.slice(name.length + 2) || []);
+    return changes.length === 0 ? name : `${name} (${changes.join('; ')})`;
+  });
+  return listOf(texts.length > 0 && `The registers come from ${listed(texts)}.`);
 }
 
 /**

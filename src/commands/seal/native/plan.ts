@@ -4,12 +4,14 @@ import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { adviseReaching } from '../../../core/native/knownServers.ts';
 import type { SealStep } from '../../../core/native/seal.ts';
-import { anyOfText } from '../../../core/text.ts';
+import { anyOfText, listOf, logsText } from '../../../core/text.ts';
 import { assertNotAlive, checkPromptly } from '../../../engines/native/observe/liveness.ts';
+import { describeLostPositions, type Effects, NOTHING_LOST } from '../../../plans/effects.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
 import { planner } from '../../../plans/steps.ts';
 import { RETURN_TO_DISKS } from '../../../plans/text.ts';
 import type { LogCommand } from '../../shared/severalLogs.ts';
+import { summarizeLogPlans } from '../../shared/severalLogs.ts';
 import { applySeal, sealSteps } from './apply.ts';
 import { draftSeal, type SealPlan } from './draft.ts';
 import { sealedText, sealSummary, sealText } from './text.ts';
@@ -20,6 +22,8 @@ export const sealKind: LogCommand<SealPlan, SealStep> = {
   steps: sealSteps,
   command: 'seal',
   summary: sealSummary,
+  describeEffects,
+  summarize: (plan) => summarizeLogPlans(sealKind, [plan], plan),
   isClean,
   text: sealText,
   wayWithoutLoss: ({ members, wouldSettle, needs, given }, { command }) => {
@@ -51,6 +55,26 @@ export const sealKind: LogCommand<SealPlan, SealStep> = {
     };
   },
 };
+
+function describeEffects(plans: readonly SealPlan[]): Effects {
+  const losses = plans
+    .filter(({ needs }) => hasConsent(needs, 'accept-loss'))
+    .map(({ logId, gaps = [], tail }) => ({
+      logId,
+      loss: { lost: [], possiblyLost: [...gaps, { from: tail }] },
+    }));
+  const thin = plans.filter(({ members }) => members.some(({ localTail }) => localTail === undefined));
+  return {
+    logs: listOf(
+      describeLostPositions(losses) ??
+        (plans.length > 0 && plans.every(({ sealable }) => sealable) && NOTHING_LOST),
+    ),
+    protection: listOf(
+      thin.length > 0 &&
+        `Parts of ${logsText(thin.map(({ logId }) => logId))} may have too few copies until a repair.`,
+    ),
+  };
+}
 
 function refuseUnlessApplicable(plan: SealPlan): void {
   const missing = missingFlags(plan);

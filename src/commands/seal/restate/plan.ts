@@ -36,6 +36,7 @@ export const endLogKind: RestatePlanKind<EndLogPlan> = {
     const isDone = plan.command === 'seal' || result.writable;
     return {
       results: { result },
+      isServing: result.writable,
       text: endedText(plan, result),
       exit: isDone ? EXIT.done : EXIT.attention,
     };

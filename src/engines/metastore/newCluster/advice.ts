@@ -88,7 +88,9 @@ function adviseRestarting(made: NewMetaStore, given: readonly ConsentFlag[]): st
   if (!isMajority(able.length, voters.length)) return undefined;
   const stopped = able.filter(({ state }) => state === 'silent').map(({ name }) => name);
   const task = isMajority(able.length - stopped.length, voters.length)
-    ? `make sure that ${listed(able.map(({ name }) => name))} can reach each other`
+    ? able.length === 1
+      ? `find out why ${listed(able.map(({ name }) => name))} elects no leader`
+      : `make sure that ${listed(able.map(({ name }) => name))} can reach each other`
     : `start ${listed(stopped)} with ${inflect(stopped.length, 'its', 'their')} data`;
   return `${task}, and assess again. Nothing is lost if a majority serves again.`;
 }

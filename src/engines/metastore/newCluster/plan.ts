@@ -269,9 +269,8 @@ export function describeOtherApplications(made: NewMetaStore): string[] {
   const chosen = made.survivors.find((one) => one.chosen && one.otherKeys > 0);
   return listOf(
     chosen &&
-      `${plural(chosen.otherKeys, 'key')} of other applications in this ` +
-        `${metaStoreTraits(made.engine).noun} ${inflect(chosen.otherKeys, 'is', 'are')} restored as ${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}. ` +
-        'Later writes to these keys through the lost members cannot be recovered.',
+      `${plural(chosen.otherKeys, 'key')} of other applications ${inflect(chosen.otherKeys, 'is', 'are')} restored as ` +
+        `${chosen.name} had ${inflect(chosen.otherKeys, 'it', 'them')}, and any later writes are lost.`,
     ...(made.caveats ?? []),
   );
 }

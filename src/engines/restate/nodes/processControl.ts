@@ -9,7 +9,7 @@ import type { NodeControl, NodeLocation } from '../cluster.ts';
 import { METADATA_DIRECTORY, ownDirectory } from './dataLayout.ts';
 import { readMarker } from './marker.ts';
 import type { NodeWatch } from './nodeWatch.ts';
-import { moveAllData, moveMetadata, movePartitions } from './setAside.ts';
+import { moveAllData, moveAllDataPlainly, moveMetadata, movePartitions } from './setAside.ts';
 
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
@@ -61,9 +61,9 @@ export class OperatorNodeControl implements NodeControl {
     this.#setAside(node, scriptText(['sh', '-c', loop]), 'its partition state');
   }
 
-  async setDataAside(node: NodeLocation, runId: string): Promise<void> {
-    const script = moveAllData({ runId, newData: 'leave' });
-    this.#setAside(node, scriptText(['sh', '-c', script]), 'all its old data');
+  async setDataAside(node: NodeLocation, runId: string, hasOneDirectory = false): Promise<void> {
+    const general = scriptText(['sh', '-c', moveAllData({ runId, newData: 'leave' })]);
+    this.#setAside(node, hasOneDirectory ? moveAllDataPlainly(runId) : general, 'all its old data');
   }
 
   async start(node: NodeLocation): Promise<void> {

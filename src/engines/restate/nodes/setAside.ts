@@ -51,6 +51,13 @@ export function moveAllData({ runId, newData }: Move): string {
   ].join('; ');
 }
 
+/** The plain form for a node without a separate write-ahead log. `mkdir` fails if the command is pasted again. */
+export function moveAllDataPlainly(runId: string): string {
+  const aside = scriptText([`data.${runId}.old`]);
+  const entries = "find . -mindepth 1 -maxdepth 1 ! -name '*.old' ! -name lost+found";
+  return `mkdir ${aside} && ${entries} -exec mv {} ${aside} ';'`;
+}
+
 function moveAllInto(directory: string, runId: string): string {
   const renameInPlace = renameToOld('"./$d"', { runId, newData: 'move' });
   const moveEntry =

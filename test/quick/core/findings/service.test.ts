@@ -96,7 +96,7 @@ test.each<[Log[], string]>([
 });
 
 describe('the note about newly started clients', () => {
-  const NO_LOG = ' That applies only to running clients. New clients cannot find any log.';
+  const NO_LOG = ' Only running clients can use the logs, because new clients cannot find them.';
   const added = (logs: readonly Log[], code: string) =>
     said(logs, { findings: [{ code: 'ORPHAN' }, { code }] }).replace(said(logs), '');
 

@@ -31,7 +31,9 @@ describeWith('tmux', 'the tutorial', () => {
       'sandbox: OK',
       'would cost 0 entries: a restore returns to',
       'Begin\\?',
-      'PROVEN',
+      'Your logs +Nothing is lost\\. This is proven\\.',
+      'sandbox is back since',
+      '## Timeline',
     ];
     const shown = await follow(blocks.slice(0, firstOnEtcd));
     expect(shown).not.toMatch(/already backed up|no common moment|NOT CLOSED/);

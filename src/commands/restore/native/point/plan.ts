@@ -37,15 +37,10 @@ export const createRestorePointKind = (
 ): NativePlanKind<RestorePointPlan> => ({
   summarize: (plan) => ({
     effects: {
-      logs: [
-        `Every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
-        ...listOf(timingText(plan), unheardText(plan)),
-        ...incompleteText(plan),
-        ...lossText(plan),
-        ...leftBehindText(plan),
-      ],
+      logs: describeLogs(plan),
       protection: listOf(roleText(plan), plan.appendFirst && orderText(plan)[0]),
     },
+    restoredTo: plan.point.at,
   }),
   steps: restoreSteps,
   text: restorePointText,
@@ -69,6 +64,8 @@ export const createRestorePointKind = (
     if (uncopied.length > 0)
       return {
         results: { restored, uncopied },
+        effects: { logs: [...describeLogs(plan), 'The history is not completely restored.'] },
+        isServing: true,
         text: listOf(
           `WARN: ${plan.cluster.name} accepts appends, but its history is not completely restored.`,
           ...truncateLines(uncopied),
@@ -90,6 +87,13 @@ export const createRestorePointKind = (
         : exportLaterCommand(target.clusterId, unsaved);
     return {
       results: { restored },
+      effects: {
+        logs: describeLogs(plan),
+        protection: listOf(
+          narrow.length > 0 && `The entries of ${logsText(narrow)} have too few copies until a repair.`,
+        ),
+      },
+      isServing: true,
       text: listOf(
         `${losses.length === 0 ? 'OK' : 'WARN'}: ${plan.cluster.name} has the ${plural(restored.length, 'log')} of ${cutTitle(plan.point)}, ` +
           'restored up to that point. Appends are accepted again.',
@@ -108,5 +112,15 @@ export const createRestorePointKind = (
     };
   },
 });
+
+function describeLogs(plan: RestorePointPlan): string[] {
+  return [
+    `Every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
+    ...listOf(timingText(plan), unheardText(plan)),
+    ...incompleteText(plan),
+    ...lossText(plan),
+    ...leftBehindText(plan),
+  ];
+}
 
 export const restorePointKind: NativePlanKind<RestorePointPlan> = createRestorePointKind(new Map());

@@ -4,9 +4,7 @@ import { omitUndefined } from '../../../../core/compare.ts';
 import { encodeConsent, listSubjects, missingFlags } from '../../../../core/consent.ts';
 import { EXIT } from '../../../../core/errorCatalogue.ts';
 import { needsAttention } from '../../../../core/restate/application/applicationText.ts';
-import { describeSourceEffects } from '../../../../core/restate/application/producers.ts';
 import { RESUME_FLAG } from '../../../../core/restate/application/subscriptions.ts';
-import { listOf, momentText } from '../../../../core/text.ts';
 import { requireBackups } from '../../../../engines/restate/connection.ts';
 import { openSource } from '../../../../engines/restate/moments/source.ts';
 import { withUnlistedClusters } from '../../../../engines/restate/moments/unlisted.ts';
@@ -14,32 +12,18 @@ import { findFailingInvocations } from '../../../../engines/restate/observe/fail
 import { isolateRegisters } from '../../../../engines/restate/restore/copySchema.ts';
 import { Loader } from '../../../../engines/restate/restore/loader.ts';
 import { pauseSubscriptions } from '../../../../engines/restate/restore/subscriptions.ts';
-import { describeRollback } from '../../../../plans/effects.ts';
 import { nextByDecision, refuseByDecision } from '../../../../plans/flow.ts';
 import { planner, runProcedure } from '../../../../plans/steps.ts';
-import { describeReplacement } from '../../../../plans/text.ts';
 import type { RestatePlanKind } from '../../../shared/planTarget.ts';
 import { restoreSteps } from './apply.ts';
-import { ACCEPT_UNPROVEN, draftRestoreCluster, FEWER_COPIES, type RestoreClusterPlan } from './draft.ts';
-import { COPY_ADVICE, replacesOriginal, restoreClusterText, restoredClusterText } from './text.ts';
+import { ACCEPT_UNPROVEN, draftRestoreCluster, type RestoreClusterPlan } from './draft.ts';
+import { describeEffects, summarizeRestore } from './summary.ts';
+import { COPY_ADVICE, restoreClusterText, restoredClusterText } from './text.ts';
 
 export const planRestoreCluster = planner(draftRestoreCluster, restoreSteps);
 
 export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
-  summarize: (plan) => ({
-    effects: {
-      logs: [
-        plan.copy ? `The copy lacks the work after ${momentText(plan.at)}.` : describeRollback(plan.at),
-        `The cut is ${plan.verdict === 'proven' ? 'proven' : 'NOT PROVEN'} to be consistent.`,
-        ...(plan.unread ?? []),
-      ],
-      outside: describeSourceEffects(plan),
-      protection: listOf(
-        ...plan.assumptions.filter((one) => one.startsWith(FEWER_COPIES)),
-        replacesOriginal(plan) && describeReplacement([plan.replaces ?? plan.cluster.id]),
-      ),
-    },
-  }),
+  summarize: summarizeRestore,
   steps: restoreSteps,
   text: restoreClusterText,
   next: (plan, typed) => {
@@ -108,6 +92,8 @@ export const restoreClusterKind: RestatePlanKind<RestoreClusterPlan> = {
     const next = !restored.configUpdated ? adopt : isWhole && restored.backedUp ? backUp : undefined;
     return {
       results: restored,
+      effects: describeEffects(plan),
+      isServing: isServing && !copy,
       text: restoredClusterText(plan, restored, connection.config.file),
       next: copy ? COPY_ADVICE : isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : next,
       exit: isWhole && plan.producers === undefined && plan.unread === undefined ? EXIT.done : EXIT.attention,

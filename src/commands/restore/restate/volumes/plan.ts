@@ -24,6 +24,7 @@ export const planRestore = planner(draftRestore, restoreSteps);
 export const restoreRegistersKind: RestatePlanKind<RestoreRegistersPlan> = {
   summarize: (plan) => ({
     effects: { logs: [describeRollback(plan.point.at)], outside: describeSourceEffects(plan) },
+    restoredTo: plan.point.at,
   }),
   steps: restoreSteps,
   text: restoreRegistersText,
@@ -39,6 +40,7 @@ export const restoreRegistersKind: RestatePlanKind<RestoreRegistersPlan> = {
     const needsRewind = isPaused || plan.producers !== undefined;
     return {
       results: restored,
+      isServing: restored.logs.every(({ writable }) => writable),
       text: restoredRegistersText(plan, restored),
       next: isPaused ? nextCommand('restore', RESUME_FLAG, '--apply') : undefined,
       exit: isWhole && restored.backedUp && !needsRewind ? EXIT.done : EXIT.attention,

@@ -50,8 +50,7 @@ export function describeLosses(survivor: SurvivorState | undefined, site: Restor
 /** Says how every recovery affects the other clients of a shared etcd. */
 export function describeClients({ leases }: SurvivorState): string {
   return listOf(
-    'The revision is raised and all history is compacted, so etcd cancels the watches of other applications. ' +
-      'Restart any application that does not then read its keys again.',
+    'etcd cancels the watches of other applications, so restart any that does not then read its keys again.',
     leases > 0 &&
       `The recovery keeps ${plural(leases, 'lease')}; a lease expires unless its owner renews it.`,
   ).join(' ');

@@ -1,0 +1,84 @@
+import { describeSourceEffects } from '../../../core/restate/application/producers.ts';
+import { SCHEMA } from '../../../core/restate/values.ts';
+import { listOf, logsText, momentText } from '../../../core/text.ts';
+import { describeStoreEffects } from '../../../engines/metastore/newCluster/effects.ts';
+import { listUninspected } from '../../../engines/metastore/newCluster/problems.ts';
+import { describeLostPositions, type Effects, type PlanSummary } from '../../../plans/effects.ts';
+import { listDoubts } from '../../../plans/text.ts';
+import { describePlannedSources } from './eventSourcesText.ts';
+import { listDiscarded, nameRegisters } from './onlyCopies.ts';
+import type { RegistersPlan } from './schema.ts';
+import type { RegistersOutcome } from './settle.ts';
+import { summarizeParts } from './text.ts';
+
+const ALL_SERVERS = 'These are all the log-servers of this cluster';
+const STANDING = [
+  'Every acknowledged record is still on one of them.',
+  'No other control plane writes to the old store',
+  'No log has four consecutive empty loglets',
+  'You stop any member of the old etcd cluster that returns.',
+];
+
+export function summarizeRegisters(plan: RegistersPlan): PlanSummary {
+  const { newEtcd, ignoredRegisters = [], unknowns } = plan;
+  const effects = describeEffects(plan);
+  const needsText =
+    plan.verdict === 'contradiction' ||
+    ignoredRegisters.length > 0 ||
+    (newEtcd !== undefined && listUninspected(newEtcd).length > 0);
+  const situation = [
+    `Plan: rebuild the metadata of ${plan.cluster.name}.`,
+    ...summarizeParts(plan),
+    ...describePlannedSources(plan),
+  ];
+  const guesses = unknowns.flatMap(({ what, guessed, consequence }) =>
+    guessed ? `Not known: ${what}. ${consequence}` : [],
+  );
+  // A sealed segment may have a successor on nodes that no evidence names.
+  const mayContinue = plan.logs.some(({ lastSegment }) => lastSegment === 'sealed');
+  const doubts = [
+    ...guesses,
+    ...listDoubts(plan.assumptions, mayContinue ? STANDING : [ALL_SERVERS, ...STANDING]),
+  ];
+  return { effects, brief: needsText ? undefined : { situation, doubts } };
+}
+
+/** `services` is what a finished run has read from the partitions. */
+export function describeEffects(plan: RegistersPlan, services?: RegistersOutcome['services']): Effects {
+  const { needs, unknowns, newEtcd } = plan;
+  const discarded = listDiscarded(needs);
+  const { outcome, appliedVersion } = services?.find(({ key }) => key === SCHEMA) ?? {};
+  // The partitions of Restate 1.6 have no copy of the deployments, so they confirm nothing.
+  const isRecovered = outcome === 'recovered' || (outcome === 'current' && appliedVersion !== undefined);
+  return {
+    logs: listOf(
+      ...describeRecords(plan),
+      discarded.length > 0 &&
+        `The plan gives up ${nameRegisters(discarded)} of which only the partitions had a copy.`,
+      ...unknowns.flatMap(({ code, what, mayBeMissing }) =>
+        mayBeMissing && (!isRecovered || code === 'SERVICES_OWNER') ? `These may be missing: ${what}.` : [],
+      ),
+      ...unknowns.flatMap(({ what, guessed }) => (guessed ? `This is a guess: ${what}.` : [])),
+    ),
+    outside: describeSourceEffects(plan),
+    ...(newEtcd && describeStoreEffects(newEtcd)),
+  };
+}
+
+function describeRecords({ logs, verdict }: RegistersPlan): string[] {
+  // On Restate, the records in `possiblyLost` are kept.
+  const positions = describeLostPositions(
+    logs.map(({ logId, loss }) => ({ logId, loss: { lost: loss.lost } })),
+  );
+  const times = logs.flatMap(({ loss }) => (loss.lost.length > 0 ? [loss.application?.since] : []));
+  const known = times.filter((time) => time !== undefined);
+  const unproven = logs.filter((log) => log.verdict !== 'proven').map(({ logId }) => logId);
+  if (positions === undefined && verdict === 'proven') return ['No record is lost. This is proven.'];
+  return listOf(
+    positions ?? 'No loss of records is known.',
+    known.length > 0 &&
+      known.length === times.length &&
+      `The lost work begins after ${momentText(Math.min(...known))}.`,
+    verdict !== 'proven' && `This is NOT PROVEN${unproven.length > 0 ? ` for ${logsText(unproven)}` : ''}.`,
+  );
+}

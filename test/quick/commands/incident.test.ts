@@ -1,0 +1,70 @@
+import { expect, test } from 'vitest';
+import { selectSeries, summarizeIncident } from '../../../src/commands/runs/incident.ts';
+import { incidentSections } from '../../../src/commands/runs/incidentReport.ts';
+
+const MINUTE = 60_000;
+const LOSS = { logs: ['The work after noon is lost.'] };
+
+function run(minute: number, more: object = {}) {
+  const [startedAt, endedAt] = [minute * MINUTE, (minute + 1) * MINUTE];
+  return {
+    runId: `R${minute}`,
+    command: 'restore',
+    state: 'done',
+    startedAt,
+    endedAt,
+    consents: [],
+    tasks: [],
+    ...more,
+  };
+}
+
+function render(runs: object[], more: object = {}): string {
+  const incident = {
+    ...summarizeIncident('orders', runs as never),
+    objectiveMs: null,
+    testRestore: 'none',
+    ...more,
+  };
+  return incidentSections(incident as never).join('\n');
+}
+
+test('an incident has the runs that follow each other within two hours', () => {
+  const all = [run(0), run(200), run(300), run(400), run(600)];
+  expect(selectSeries(all, all[2])).toEqual(all.slice(1, 4));
+  expect(selectSeries(all, all[4])).toEqual(all.slice(4));
+});
+
+test('the service is back after the last recovery, not after a later reconfiguration or an earlier attempt', () => {
+  const runs = [
+    run(0, { effects: LOSS, isServing: true }),
+    run(10, { effects: LOSS, isServing: true, restoredTo: -MINUTE }),
+    run(20, { effects: { logs: [] }, isServing: true }),
+  ];
+  expect(summarizeIncident('orders', runs as never)).toMatchObject({
+    recoveryMs: 11 * MINUTE,
+    restoredTo: -MINUTE,
+  });
+});
+
+test.each([{ effects: LOSS, isServing: false }, { effects: LOSS }, { effects: LOSS, state: 'failed' }])(
+  'the recovery time is not known after a run with %j',
+  (last) => {
+    const text = render([run(0, { isServing: true }), run(5, last)], { objectiveMs: 60 * MINUTE });
+    expect(text).toContain('The recovery time is not known');
+    expect(text).not.toContain('objective');
+  },
+);
+
+test.each([
+  [5, 'was met'],
+  [2, 'was MISSED'],
+])('a recovery of three minutes is compared with an objective of %i', (minutes, verdict) => {
+  expect(render([run(0), run(2, { isServing: true })], { objectiveMs: minutes * MINUTE })).toContain(verdict);
+});
+
+test('an unfinished run is open, and an unreadable repository is not taken for one without a test', () => {
+  const text = render([run(0, { state: 'killed', effects: LOSS })], { testRestore: 'unknown' });
+  expect(text).toMatch(/Still open[\s\S]*R0 .* was not finished/);
+  expect(text).toContain('The last test restore is not known');
+});

@@ -1,0 +1,29 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { CliSandbox } from '../../../support/cli.ts';
+import { expectShort, runGuide } from '../../../support/guidedRecovery.ts';
+import { describeWith } from '../../../support/programs.ts';
+
+describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery of Restate', () => {
+  test.each([
+    ['builtin', []],
+    ['etcd', ['--keep', '1']],
+  ])('whose %s metadata store is lost', async (store, flags) => {
+    const sandbox = await CliSandbox.up(
+      '--driver',
+      'restate',
+      '--metastore',
+      store,
+      '--repo',
+      'file:///REPO',
+    );
+    onTestFinished(() => sandbox.down());
+    await sandbox.must(0, 'backup', '--no-data');
+    await sandbox.must(0, 'sandbox', 'lose-metastore', ...flags);
+    const guided = await runGuide(sandbox);
+    expectShort(guided);
+    expect(guided.deciding.at(-1)).toMatch(
+      /Plan: rebuild the metadata .* Your logs No (record is lost|loss)/,
+    );
+    expect(guided.last).toMatch(/is back since .* Your logs No record is lost\. This is proven\./);
+  });
+});

@@ -1,0 +1,60 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { CliSandbox } from '../../support/cli.ts';
+import { expectShort, runGuide } from '../../support/guidedRecovery.ts';
+import { describeWith } from '../../support/programs.ts';
+
+async function start(...flags: string[]): Promise<CliSandbox> {
+  const sandbox = await CliSandbox.up('--repo', 'file:///REPO', ...flags);
+  onTestFinished(() => sandbox.down());
+  await sandbox.must(0, 'sandbox', 'load', '--entries', '20');
+  await sandbox.must(0, 'backup');
+  return sandbox;
+}
+
+async function listLastNodeset(sandbox: CliSandbox): Promise<string[]> {
+  return (await sandbox.json(0, 'assess')).logs[0].segments.at(-1).nodeset;
+}
+
+describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', () => {
+  test.each([3, 100])('of a lost MetaStore with %i logs', async (logs) => {
+    const sandbox = await start('--logs', String(logs));
+    await sandbox.must(0, 'sandbox', 'lose-metastore');
+    const guided = await runGuide(sandbox);
+    expectShort(guided);
+    expect(guided.deciding.at(-1)).toMatch(/Plan: rebuild .* Your logs Nothing is lost\. This is proven\./);
+    expect([guided.exit, guided.last]).toEqual([0, expect.stringContaining('sandbox is back since')]);
+    const { recoveryMs, effects, runs } = await sandbox.json(0, 'runs', 'report');
+    expect([recoveryMs > 0, effects.logs]).toEqual([true, ['Nothing is lost. This is proven.']]);
+    expect(runs).toMatchObject([{ state: 'done' }, { command: 'rebuild-metastore', confirmation: 'typed' }]);
+  });
+
+  test('of a lost majority', async () => {
+    const sandbox = await start('--metastore', 'etcd', '--logs', '3');
+    await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
+    const guided = await runGuide(sandbox);
+    expectShort(guided);
+    expect(guided.deciding.at(-1)).toMatch(/Plan: build a new etcd .* Your logs Nothing is lost/);
+    expect(guided.exit).toBe(0);
+  });
+
+  test('of a lost LogServer', async () => {
+    const sandbox = await start('--logs', '3');
+    await sandbox.must(0, 'sandbox', 'kill', (await listLastNodeset(sandbox))[0]);
+    const guided = await runGuide(sandbox);
+    expectShort(guided);
+    expect(guided.deciding[0]).toContain('Plan: reconfigure');
+  });
+
+  test('of a forced seal name the positions that may be lost, and so does the report', async () => {
+    const sandbox = await start('--durability', 'count:2');
+    await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));
+    const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+    expectShort(guided);
+    const loss = /Your logs:? Log 1 may lose positions from 20 on/;
+    for (const screen of [...guided.deciding.slice(0, 2), guided.last]) expect(screen).toMatch(loss);
+    const { stdout } = await sandbox.must(0, 'runs', 'report');
+    if (process.env.SHOW_SCREENS) console.log(stdout);
+    expect(stdout).toMatch(loss);
+    expect(stdout).toContain('`--accept-loss 1`');
+  });
+});
