@@ -265,6 +265,9 @@ function withoutRestateCommand(assessment: Assessment): string {
   }
   const problems = findings.filter(({ severity }) => severity !== 'info');
   const others = problems.filter(({ code }) => code !== 'ARCHIVE_GAP');
+  // The general remedy would bring back the nodes of the cluster that a restore has replaced.
+  if (others[0]?.code === 'SEGMENT_UNDER_REPLICATED')
+    return `start empty nodes in place of the lost ones, and then run \`${nextCommand('repair')}\`.`;
   if (others.length > 0 || problems.length === 0) return adviseRemedy(others);
   if (isGapOpen(assessment)) return adviseRemedy(problems);
   return 'keep the follower running. ARCHIVE_GAP needs no further step, and becomes a note a day after the new base.';

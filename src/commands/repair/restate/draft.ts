@@ -222,15 +222,19 @@ function planReadmissionConsents(
 }
 
 /**
- * Chooses the highest replication that the cluster has had or that its nodes' configuration files specify.
+ * Chooses the highest replication that the cluster has had, also before a restore, or that its nodes' configuration
+ * files specify.
  */
-function chooseReplication({ chains, table, nodes, answering, settings = [] }: CopiesState): Replication {
-  const before = mostCopies(chains, table);
+function chooseReplication(state: CopiesState): Replication {
+  const { chains, table, nodes, answering, settings = [], earlierSize } = state;
   const configured = configuredReplication(
     settings,
     nodes.filter(({ id }) => answering.has(id)),
   );
-  return configured !== undefined && copiesIn(configured) > copiesIn(before) ? configured : before;
+  return listOf(earlierSize?.replication, configured).reduce(
+    (most, one) => (copiesIn(one) > copiesIn(most) ? one : most),
+    mostCopies(chains, table),
+  );
 }
 
 /** The nodes that will store records once the plan has started and restarted its nodes. */

@@ -1,5 +1,6 @@
 import type { AccessFailure } from '../../evidence.ts';
 import type { IgnoredRegister } from '../../restate/application/recoveredServices.ts';
+import type { EarlierSize } from '../../restate/logs/endLog.ts';
 import type { ShiftedLog } from '../../restate/logs/statedLsns.ts';
 import type { StalledReplica } from '../../restate/logs/workingCopies.ts';
 import type { LostMajority } from '../../restate/nodes/lostMajority.ts';
@@ -102,6 +103,9 @@ export interface CopyInfo {
     readonly configured: Replication | undefined;
     /** The log-servers that could hold a copy. */
     readonly nodes: number;
+    /** Present while the cluster has fewer copies than before its restore. */
+    readonly earlier?: EarlierSize | undefined;
+    readonly refusesPoints?: boolean;
   };
 }
 

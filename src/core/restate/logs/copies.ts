@@ -20,7 +20,7 @@ import {
   sameReplication,
   toServerId,
 } from '../values.ts';
-import { canExtend, copiesIn, listGivenUp } from './endLog.ts';
+import { canExtend, copiesIn, type EarlierSize, listGivenUp } from './endLog.ts';
 import { canWrite, fMajority, membersOf, spans } from './loglets.ts';
 import type { StalledReplica } from './workingCopies.ts';
 
@@ -49,6 +49,7 @@ export interface CopiesState {
   readonly snapshotFailure?: string;
   readonly shortLoglets?: readonly ShortLoglet[];
   readonly settings?: readonly NodeSettings[];
+  readonly earlierSize?: EarlierSize | undefined;
   /**
    * The directories of the nodes that are to be readmitted, by name. A sentence says why one could not be
    * read.

@@ -73,6 +73,26 @@ export function configuredReplication(
   return fits ? lowest : undefined;
 }
 
+/** The replication and the number of log-servers before a restore onto too few nodes. */
+export interface EarlierSize {
+  readonly replication: Replication;
+  readonly nodes: number;
+}
+
+/** Whether Restate trims records that no snapshot covers yet, which is its default on a single node. */
+export function trimsWithoutSnapshots(
+  settings: readonly NodeSettings[],
+  nodes: readonly ClusterNode[],
+  partitionReplication: Replication = {},
+): boolean {
+  const workers = nodes.filter(({ roles }) => roles.includes('worker'));
+  const isCluster = workers.length > 1 || copiesIn(partitionReplication) > 1;
+  return workers.some(({ id }) => {
+    const mode = settings.find(({ nodeId }) => nodeId === id)?.durabilityMode;
+    return mode === undefined ? !isCluster : mode === 'replica-set-only';
+  });
+}
+
 /**
  * The ids of the nodes that are disabled, and of those that a chain names although they were removed from the
  * cluster.

@@ -1,14 +1,15 @@
 import { attempt, isPortError } from '../../../core/errors.ts';
 import type { AssessedLog } from '../../../core/findings/assessment.ts';
 import type { CopyInfo, PartitionCopies } from '../../../core/findings/restate/clusterState.ts';
-import type { NodeSettings } from '../../../core/restate/evidence.ts';
-import { configuredReplication, copiesIn } from '../../../core/restate/logs/endLog.ts';
+import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
+import { configuredReplication, copiesIn, trimsWithoutSnapshots } from '../../../core/restate/logs/endLog.ts';
 import { lastTrimmedLsn, listRunning } from '../../../core/restate/logs/workingCopies.ts';
 import { takesSegments } from '../../../core/restate/placement.ts';
 import type { RebuiltSet } from '../../../core/restate/rebuild/rebuildSet.ts';
 import { newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, nodeName, PARTITIONS } from '../../../core/restate/values.ts';
 import type { RestateContext } from '../../restate/context.ts';
+import { findEarlierSize } from '../../restate/observe/earlierSize.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
 import type { RestateObservation } from '../../restate/observe/observe.ts';
 import { findForeignSnapshots, findSnapshotDefects } from '../../restate/observe/partitionSnapshots.ts';
@@ -43,6 +44,14 @@ export async function assessCopies(context: RestateContext, observed: ObservedCl
     actual: ofLogs && Math.min(copiesIn(ofLogs), copiesIn(ofPartitions ?? ofLogs)),
     configured: configuredReplication(settings, up),
     nodes: usable.length,
+    earlier: await findEarlierSize(context, {
+      fingerprint: rebuilt.identity?.fingerprint,
+      nodes: rebuilt.nodes,
+      replication: ofLogs,
+      settings,
+      answering: listJoined(observation.nodes).map(({ address }) => address),
+    }),
+    refusesPoints: settings.length > 0 && trimsWithoutSnapshots(settings, rebuilt.nodes, ofPartitions),
   };
   return { partitionCopies, snapshots, replication, emptiedMembers };
 }

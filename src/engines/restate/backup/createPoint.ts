@@ -2,7 +2,7 @@ import { sumBy } from '../../../core/compare.ts';
 import { causeOf, DrError, ignorePortError, isFailure, refusal } from '../../../core/errors.ts';
 import { logId } from '../../../core/ids.ts';
 import { listJoined, type NodeSettings } from '../../../core/restate/evidence.ts';
-import { copiesIn } from '../../../core/restate/logs/endLog.ts';
+import { trimsWithoutSnapshots } from '../../../core/restate/logs/endLog.ts';
 import { describeObstacles, findObstacles } from '../../../core/restate/placement.ts';
 import type { FoundSet } from '../../../core/restate/sets.ts';
 import { listLoglets, nodeName, type PartitionTable, toServerId } from '../../../core/restate/values.ts';
@@ -278,7 +278,7 @@ export function checkSettings(settings: readonly NodeSettings[], set: FoundSet):
         'so a copy of the volume holds none. No restore point was written.',
       hint: 'Turn off `log-server.in-memory` in Restate’s configuration.',
     });
-  if (trimsWithoutSnapshots(settings, set))
+  if (trimsWithoutSnapshots(settings, set.nodes?.nodes ?? [], set.table?.replication))
     throw new DrError('E_NOT_RESTORABLE', {
       message:
         'Restate trims these logs as soon as the partitions have written their state to disk, ' +
@@ -297,15 +297,6 @@ export function checkSettings(settings: readonly NodeSettings[], set: FoundSet):
             'Copy that directory at the same moment as the node’s volume.',
         ],
   );
-}
-
-function trimsWithoutSnapshots(settings: readonly NodeSettings[], { nodes, table }: FoundSet): boolean {
-  const workers = (nodes?.nodes ?? []).filter(({ roles }) => roles.includes('worker'));
-  const isCluster = workers.length > 1 || copiesIn(table?.replication ?? {}) > 1;
-  return workers.some(({ id }) => {
-    const mode = settings.find(({ nodeId }) => nodeId === id)?.durabilityMode;
-    return mode === undefined ? !isCluster : mode === 'replica-set-only';
-  });
 }
 
 /** The records that this point needs and that no running node holds, as `log 0: 12 to 40`. */

@@ -38,6 +38,7 @@ import { patchChains } from '../format/encode.ts';
 import { detectStoreKind } from '../nodes/storeKind.ts';
 import { assertTakesChains } from '../registers/extend.ts';
 import { RETRYING } from '../registers/patch.ts';
+import { findEarlierSize } from './earlierSize.ts';
 import { assertOneRestateCluster } from './identity.ts';
 import { assertOwnStore } from './otherOwner.ts';
 import { findSnapshotDefects } from './partitionSnapshots.ts';
@@ -111,7 +112,14 @@ export async function examineCopies(context: RestateContext): Promise<CopiesStat
     findTrimPoints(cluster, state),
     cluster.settings(),
   ]);
-  const examined = { ...state, stalled, trimmed, settings };
+  const earlierSize = await findEarlierSize(context, {
+    fingerprint: BigInt(state.cluster.id),
+    nodes: state.nodes,
+    replication: state.chains.defaultReplication,
+    settings,
+    answering: [...(state.addresses?.values() ?? [])],
+  });
+  const examined = { ...state, stalled, trimmed, settings, earlierSize };
   const defects = repository && (await attempt(() => findSnapshotDefects(repository, trimmed)));
   return isPortError(defects)
     ? { ...examined, snapshotFailure: causeOf(defects) }

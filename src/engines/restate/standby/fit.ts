@@ -15,8 +15,8 @@ import type { RestateCluster } from '../cluster.ts';
 import type { RestateContext } from '../context.ts';
 import { decodeChains, decodeNodes } from '../format/decode.ts';
 import { isWrittenBy18 } from '../format/producers.ts';
+import { readNewestSet } from '../observe/intendedReplication.ts';
 import { raise } from '../restore/registers.ts';
-import { readNewestSet } from './intendedReplication.ts';
 import { readRegister } from './state.ts';
 
 /** Compares a standby's version, features, settings and replication with those of production. */

@@ -4,7 +4,7 @@ import { encodeChains, encodeNodes } from '../../../../../src/engines/restate/fo
 import {
   readNewestSet,
   withIntendedReplication,
-} from '../../../../../src/engines/restate/standby/intendedReplication.ts';
+} from '../../../../../src/engines/restate/observe/intendedReplication.ts';
 import { writeOrigin } from '../../../../../src/repository/restate/bases/origins.ts';
 import { SetBackups } from '../../../../../src/repository/restate/registerSets.ts';
 import { MemoryRepository } from '../../../../support/memory/repository.ts';
