@@ -3,6 +3,7 @@ import type { AssessedServer, Assessment } from '../../core/findings/assessment.
 import { ACCESS_CODES } from '../../core/findings/finding.ts';
 import {
   isBackupUnknown,
+  isNotServing,
   isOnlyMetadataSaved,
   listSilentMembers,
   nameServerState,
@@ -24,25 +25,12 @@ import {
 } from '../../core/text.ts';
 import { SEVERITY_WORD } from '../../plans/text.ts';
 import { bytesText } from '../../system/progress.ts';
-import { isRestateRestoring } from './unfinishedRun.ts';
-
-/** With these findings and no logs, neither the partitions nor the backups were examined. */
-const NOT_SERVING = new Set([
-  'SWITCHOVER_UNFINISHED',
-  'CLUSTER_REPLACED',
-  'METASTORE_SPLIT',
-  'METASTORE_STALE',
-]);
 
 /**
  * Summarizes the infrastructure: one line each for the MetaStore, the servers in each state, and the backup.
  */
 export function clusterText(assessment: Assessment, isVerbose = false): string[] {
-  // A standby has no leaders and no backups of its own.
-  const codes = assessment.findings.map(({ code }) => code);
-  const isStopped = assessment.logs.length === 0 && codes.some((code) => NOT_SERVING.has(code));
-  if (codes.includes('STANDBY') || isStopped || isRestateRestoring(assessment))
-    return ['', ...serversText(assessment)];
+  if (isNotServing(assessment)) return ['', ...serversText(assessment)];
   return [
     '',
     ...metaStoreText(assessment),

@@ -32,7 +32,7 @@ const assessedSegmentSchema = z.object({
    * Reachable servers with a copy that was made after the segment ended. They do not count toward any quorum.
    */
   laterCopies: z.array(serverName).exactOptional(),
-  /** The responders whose open copy lacks acknowledged entries and does not catch up. */
+  /** The responders whose copy lacks acknowledged entries and does not catch up. */
   shortCopies: z.array(serverName).exactOptional(),
   sealable: z.boolean(),
   /** 0 if the segment is already unsealable. `null` if no loss of servers can make it unsealable. */

@@ -37,6 +37,23 @@ export function nameServerState({
   return isUnusable ? NO_ACCESS : state;
 }
 
+const NOT_SERVING = new Set([
+  'SWITCHOVER_UNFINISHED',
+  'CLUSTER_REPLACED',
+  'METASTORE_SPLIT',
+  'METASTORE_STALE',
+]);
+
+/** Whether the cluster is a standby, sealed, split or being recovered. Its partitions and backups are then not examined. */
+export function isNotServing({ cluster, logs, findings }: Assessment): boolean {
+  return findings.some(
+    ({ code }) =>
+      code === 'STANDBY' ||
+      (code === 'RESTORE_UNFINISHED' && cluster.engine === 'restate') ||
+      (logs.length === 0 && NOT_SERVING.has(code)),
+  );
+}
+
 /** Whether a backup may exist although none was found. */
 export function isBackupUnknown({ backup, findings }: Assessment): boolean {
   return backup.lastVersion === null && findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');

@@ -3,6 +3,7 @@ import { grouped } from '../../../core/compare.ts';
 import type { AssessedServer, Assessment } from '../../../core/findings/assessment.ts';
 import {
   isBackupUnknown,
+  isNotServing,
   isOnlyMetadataSaved,
   nameMemberState,
   nameMetaStoreHealth,
@@ -61,7 +62,8 @@ function backupBox(assessment: Assessment): Markup {
     backup: { lastVersion, behind, ageSeconds },
     restorePoint,
   } = assessment;
-  if (lastVersion === null) return box('quiet', 'Backup: none found', []);
+  if (lastVersion === null)
+    return box('quiet', `Backup: ${isNotServing(assessment) ? 'not examined' : 'none found'}`, []);
   const tone = behind !== null && behind > 0 ? 'warn' : 'good';
   const age = (seconds: number | null): string =>
     seconds === null ? 'age unknown' : `${durationText(seconds * 1_000)} old`;

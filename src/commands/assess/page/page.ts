@@ -2,6 +2,7 @@ import type { AssessedLog, Assessment } from '../../../core/findings/assessment.
 import { describeService } from '../../../core/findings/service.ts';
 import {
   isBackupUnknown,
+  isNotServing,
   isOnlyMetadataSaved,
   listSilentMembers,
   nameMetaStoreHealth,
@@ -128,6 +129,8 @@ function partsTable(assessment: Assessment): Markup {
 function backupCells(assessment: Assessment): Cell[] {
   const { lastVersion, behind, ageSeconds } = assessment.backup;
   if (isBackupUnknown(assessment)) return [pill('warn', 'unknown'), 'The repository could not be read.'];
+  if (lastVersion === null && isNotServing(assessment))
+    return [pill('quiet', 'not examined'), 'The backups are examined once the cluster serves its logs.'];
   if (lastVersion === null) return [pill('quiet', 'none'), 'No snapshot of a chain was found.'];
   const age = ageSeconds === null ? '' : `, ${durationText(ageSeconds * 1_000)} old`;
   if (isOnlyMetadataSaved(assessment))

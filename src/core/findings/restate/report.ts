@@ -89,6 +89,23 @@ export function assessLog(log: RebuiltLog, context: LogEvidence): AssessedLog {
   };
 }
 
+/**
+ * Names the members that answer, but have lost their records: those of `wiped` in every segment, and the emptied
+ * members in theirs.
+ */
+export function withShortCopies(
+  log: AssessedLog,
+  wiped: readonly string[],
+  { emptiedMembers }: CopyInfo,
+): AssessedLog {
+  const segments = log.segments.map((segment) => {
+    const emptied = emptiedMembers.find(({ loglet }) => loglet === segment.logletId)?.names ?? [];
+    const shortCopies = segment.responders.filter((name) => wiped.includes(name) || emptied.includes(name));
+    return shortCopies.length === 0 ? segment : { ...segment, shortCopies, underReplicated: true };
+  });
+  return { ...log, segments };
+}
+
 function describeAppends(appends: LogEvidence['appends'], isSealed: boolean): string {
   if (appends === 'yes') return 'appends';
   if (appends === 'not examined') return NOT_EXAMINED;

@@ -6,12 +6,12 @@ import { isFull } from '../../../core/findings/metaStore.ts';
 import { findSplitStore, isStoreHidden } from '../../../core/findings/restate/checks/metaStore.ts';
 import { hasStopped } from '../../../core/findings/restate/clusterState.ts';
 import { judgeCluster, reportFindings, runRestateChecks } from '../../../core/findings/restate/findings.ts';
-import { assessLog, assessPartitions } from '../../../core/findings/restate/report.ts';
+import { assessLog, assessPartitions, withShortCopies } from '../../../core/findings/restate/report.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
 import { listAnswered } from '../../../core/restate/evidence.ts';
 import { judgeAppends, listRunning } from '../../../core/restate/logs/workingCopies.ts';
 import { type RebuiltSet, rebuildSet } from '../../../core/restate/rebuild/rebuildSet.ts';
-import { nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
+import { listEmptiedNodes, nodeIdAt } from '../../../core/restate/rebuild/setEvidence.ts';
 import { FIRST_GUESS, newestCopy } from '../../../core/restate/sets.ts';
 import { CHAINS, EPOCH_PREFIX, NODES, type Problem, SCHEMA } from '../../../core/restate/values.ts';
 import { observeLostMajority } from '../../restate/archive/lostMajority.ts';
@@ -89,6 +89,10 @@ export async function assessOnce(
   const logs = await assessLogs(cluster, observation, rebuilt, backup);
   const nodeInfo = await assessNodes(cluster, observation, rebuilt, settings);
   const copyInfo = await assessCopies(context, { observation, rebuilt, logs, settings });
+  const wiped = [
+    ...listEmptiedNodes(rebuilt.nodes, evidence),
+    ...rebuilt.nodes.filter(({ storageState }) => storageState === 'data-loss'),
+  ].map(({ name }) => name);
   const outdated = await outdatedIn(cluster, observation);
   // No node can start from a store without a nodes configuration. If running nodes have one, the store is out of date.
   const isUsable = store.state === 'serves' && (store.registers.has(NODES) || outdated !== undefined);
@@ -101,7 +105,7 @@ export async function assessOnce(
       registers: listVersions(store.registers),
     },
     logServers: nodeInfo.logServers,
-    logs,
+    logs: logs.map((log) => withShortCopies(log, wiped, copyInfo)),
     partitions: assessPartitions(evidence, rebuilt, copyInfo),
     // The archive is read after the logs, so that a trim during the assessment does not look like a gap.
     ...(await assessArchive(context, fingerprint ?? context.fingerprint, answering)),

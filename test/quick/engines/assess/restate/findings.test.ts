@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { assessmentPage } from '../../../../../src/commands/assess/page/page.ts';
 import { assessText, nextAfterAssess } from '../../../../../src/commands/assess/text.ts';
 import { toJson } from '../../../../../src/core/codec/common.ts';
 import { assessmentSchema } from '../../../../../src/core/findings/assessment.ts';
@@ -350,6 +351,32 @@ test('an unfinished rebuild is reported without a claim about the backups, which
   const { assessment, finding } = await assess({ registers });
   expect(finding('METASTORE_STALE')?.message).toContain('A rebuild has not yet written the chains');
   expect(assessText(assessment)).not.toMatch(/^Backup/m);
+  expect(assessmentPage(assessment)).toContain('Backup: not examined');
+  expect(assessmentPage(assessment)).not.toMatch(/none found|No snapshot of a chain/);
+});
+
+test.for<[string, Scene]>([
+  ['waits to join', { waiting: [3] }],
+  [
+    'is marked as having lost its data',
+    {
+      registers: new Map(
+        [...registersOfThree()].map(([key, { version, bytes }]) => [
+          key,
+          {
+            version,
+            bytes:
+              key === NODES ? patchNodes(bytes, 7, new Map([[3, { storageState: 'data-loss' }]])) : bytes,
+          },
+        ]),
+      ),
+    },
+  ],
+])('the chart shows no copy on a wiped node that %s', async ([, scene]) => {
+  const { assessment } = await assess({ ...scene, held: { ...HELD, 3: [] } });
+  expect(assessment.logs[0].segments[0]).toMatchObject({ shortCopies: ['n3'], underReplicated: true });
+  expect(assessText(assessment)).toMatch(/^ +n2 +#/m);
+  expect(assessText(assessment)).not.toMatch(/^ +n3 +#/m);
 });
 
 describe('log-servers that were left read-only', () => {
