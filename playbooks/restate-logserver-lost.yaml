@@ -47,6 +47,7 @@ steps:
         consequence: >-
           The nodes are replaced. If the logs can be sealed without them, nothing is lost. Otherwise the records that only they held are
           given up. You see the first lost record and must type a confirmation before anything is changed.
+        recommendedWhen: { downNodesWiped: true }
     recommended: wait
   - do: manual
     id: returned

@@ -203,6 +203,20 @@ const CHECKS: {
       'The repository holds no entries of the logs that have gaps.',
     ),
 
+  // The finding proposes `--readmit` instead if the node's directory holds its log-store.
+  downNodesWiped: (wanted, { assessment }) => {
+    const down = selectFindings(['SERVER_UNREACHABLE'], assessment).flatMap(({ servers = [] }) => servers);
+    const wiped = selectFindings(['STORAGE_DATA_LOSS'], assessment).flatMap(({ next, servers = [] }) =>
+      next?.args.includes('--rejoin') ? servers : [],
+    );
+    return asWanted(
+      wanted,
+      down.length > 0 && down.every((name) => wiped.includes(name)),
+      'Every unreachable node has lost its data.',
+      'The unreachable nodes are not known to have lost their data.',
+    );
+  },
+
   remembered: (wanted, { assessment: { logServers } }) =>
     asWanted(
       wanted,

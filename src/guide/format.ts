@@ -62,6 +62,11 @@ const atomsSchema = z.strictObject({
   lastLogletSilent: z.boolean().optional(),
   /** Whether the repository holds entries of a log that has positions which no reachable server stores. */
   entriesBackedUp: z.boolean().optional(),
+  /**
+   * Whether every unreachable Restate node is marked as having lost its data, and no directory is known to hold the
+   * log-store of one of them.
+   */
+  downNodesWiped: z.boolean().optional(),
   /** Whether some node of a Restate cluster still has the registers in memory. */
   remembered: z.boolean().optional(),
   /** Whether an ensemble for ZooKeeper loglets is in service. */

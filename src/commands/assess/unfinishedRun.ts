@@ -37,6 +37,20 @@ async function readRestoredId(runs: RunStore, runId: string): Promise<string | u
   return plan?.ok ? (plan.value.newClusterId ?? plan.value.cluster.id) : undefined;
 }
 
+const METASTORE_UNUSABLE: ReadonlySet<string> = new Set([
+  'METASTORE_LOST',
+  'METASTORE_UNREACHABLE',
+  'METASTORE_STALE',
+]);
+
+/** These commands leave the MetaStore unusable if they are interrupted, and a rebuild would not finish their work. */
+const STOPS_METASTORE: ReadonlySet<string> = new Set([
+  'force-new-cluster',
+  'empty-nodes',
+  'restore-cluster',
+  'restore-registers',
+]);
+
 /**
  * Proposes to resume the unfinished run, and keeps `advice` as the alternative. If the run has failed, the
  * advice comes first, because it may remove the cause of the failure.
@@ -46,9 +60,8 @@ export function adviseResuming(assessment: Assessment, advice: string): string {
   if (unfinishedRun === undefined || isRestateRestoring(assessment)) return advice;
   const { runId, command, state, startedAt } = unfinishedRun;
   if (state === 'failed' && verdict !== 'ok' && next?.command.verb !== 'doctor') return advice;
-  // The run cannot continue without its state in the MetaStore.
-  const lacksMetaStore = next?.because === 'METASTORE_LOST' || next?.because === 'METASTORE_UNREACHABLE';
-  if (command === 'restore' && lacksMetaStore) return advice;
+  // Other runs cannot continue without the MetaStore. A new rebuild continues an unfinished one, as in the guide.
+  if (METASTORE_UNUSABLE.has(next?.because ?? '') && !STOPS_METASTORE.has(command)) return advice;
   const isSameRestore = command === 'restore' && findings.some(({ code }) => code === 'RESTORE_UNFINISHED');
   return (
     `finish the ${state} run of ${command} from ${momentText(startedAt)} ` +

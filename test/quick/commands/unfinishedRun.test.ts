@@ -50,6 +50,29 @@ test.each([
 });
 
 test.each([
+  ['repair', 'METASTORE_LOST', false],
+  ['reconfigure', 'METASTORE_STALE', false],
+  ['rebuild-metastore', 'METASTORE_STALE', false],
+  ['rebuild-metastore', 'LOG_STUCK_SEALED', true],
+  ['empty-nodes', 'METASTORE_STALE', true],
+  ['force-new-cluster', 'METASTORE_UNREACHABLE', true],
+])(
+  'advises a rebuild like the guide, unless the run must be finished: %s with %s',
+  (command, because, isResumed) => {
+    const assessment = {
+      verdict: 'attention',
+      cluster: { engine: 'restate' },
+      findings: [{ code: because }],
+      next: { command: nextCommand('rebuild-metastore'), because },
+      unfinishedRun: { ...KILLED, command },
+    };
+    expect(adviseResuming(assessment, OWN)).toEqual(
+      isResumed ? expect.stringContaining('runs resume R') : OWN,
+    );
+  },
+);
+
+test.each([
   ['is still running', { state: 'running' }],
   ['is done', { state: 'done' }],
   ['is out of date', { state: 'failed', outOfDate: true }],

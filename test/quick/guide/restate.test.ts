@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { nextCommand } from '../../../src/core/commandLine.ts';
 import { DrError } from '../../../src/core/errors.ts';
 import type { Assessment } from '../../../src/core/findings/assessment.ts';
 import type { FindingCode } from '../../../src/core/findings/finding.ts';
@@ -172,4 +173,24 @@ describe('the playbook chosen for the code of a finding', () => {
     const findings = empty.findings.map((finding) => ({ ...finding, playbook: 'cluster-lost' }));
     expect(choose('RESTORE_AVAILABLE', { ...empty, findings })).toBe('cluster-lost');
   });
+});
+
+it.each<[string, Record<string, string | undefined>, string]>([
+  ['is marked as having lost its data', { n3: '--rejoin' }, 'gone'],
+  ['is marked, but its directory holds its log-store', { n3: '--readmit' }, 'wait'],
+  ['is only down', { n3: undefined }, 'wait'],
+  ['is marked, while another one is only down', { n2: undefined, n3: '--rejoin' }, 'wait'],
+])('recommends by the evidence whether to wait for a node that %s', (_, nodes, recommended) => {
+  const findings = Object.entries(nodes).flatMap(([name, flag]) => [
+    { code: 'SERVER_UNREACHABLE', servers: [name], next: null },
+    ...(flag
+      ? [{ code: 'STORAGE_DATA_LOSS', servers: [name], next: nextCommand('repair', flag, name) }]
+      : []),
+  ]);
+  const input = { assessment: { ...assessment({}), findings }, answers: new Map(), files: new Map() };
+  const [step] = playbooks.find(({ id }) => id === 'restate-logserver-lost').steps;
+  const fitting = step.options.find(
+    ({ recommendedWhen }) => recommendedWhen && unmet(recommendedWhen, input).length === 0,
+  );
+  expect(fitting?.id ?? step.recommended).toBe(recommended);
 });
