@@ -20,6 +20,7 @@ import {
   openBranches,
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
 import type { App } from '../shared/app.ts';
@@ -67,7 +68,7 @@ export const backupsListCommand: Command<App, 'backups list'> = async (app, _, o
 };
 
 async function listRestate(app: Cli, connection: RestateConnection): Promise<ExitCode> {
-  const deps = openBranches(connection);
+  const deps = openBranches(await followReplacements(connection));
   const current = await findCurrentBranch(deps);
   const list = (fingerprint: bigint) => listSets(deps.backups, fingerprint, app.clock.now());
   const own = await list(current);

@@ -54,8 +54,7 @@ export function branchesText<T extends BranchReport>(
       ...[...originText(branch), ...describe(branch)].map((text) => text.replace(/^/gm, '  ')),
     ]),
     replacement &&
-      `\nThe configuration names branch ${current?.fingerprint}, ` +
-        `from which a restore made branch ${replacement.fingerprint}. ` +
+      `\nA restore made branch ${replacement.fingerprint} from the current branch. ` +
         `If that restore replaced this cluster, set \`cluster.fingerprint\` to ${replacement.fingerprint}.`,
   );
 }

@@ -24,6 +24,7 @@ import {
   verifyBranch,
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
+import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
 import { byLogs } from '../../plans/text.ts';
 import { findDamagedConfig, findDamagedDocuments } from '../../repository/checks/documentProblems.ts';
 import { toSentence } from '../../repository/checks/problem.ts';
@@ -201,7 +202,7 @@ async function verifyRestate(
 ): Promise<ExitCode> {
   if (options.texts('log').length > 0)
     throw usageError('On Restate, all logs are verified together. Omit --log.');
-  const deps = openBranches(connection);
+  const deps = openBranches(await followReplacements(connection));
   const { backups } = deps;
   const branches: VerifiedBranch[] = [];
   for (const branch of await findBranches(deps, await findCurrentBranch(deps)))

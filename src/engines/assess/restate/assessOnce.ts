@@ -33,6 +33,7 @@ import {
   findArchivedPredecessor,
   findSealedProduction,
   findStagingCopy,
+  findSuccessor,
   findUnfinishedRecovery,
 } from './moves.ts';
 import { assessNodes } from './nodes.ts';
@@ -81,11 +82,13 @@ export async function assessOnce(
   const answering = listAnswered(observation.nodes).map(({ address }) => address);
   const rebuilt = rebuildSet(evidence);
   const fingerprint = rebuilt.identity?.fingerprint;
-  const saved = await assessBackup(context, fingerprint, store.registers);
+  const successor = await findSuccessor(context, observation);
+  const backedUp = successor ?? fingerprint;
+  const saved = await assessBackup(context, backedUp, store.registers);
   const { lastVersion, behind, ageSeconds, last = null } = saved;
   const backup = { lastVersion, behind, ageSeconds, last };
-  const point = await newestPoint(repository, fingerprint, clock.now());
-  const tested = await lastTestRestore(repository, fingerprint ?? context.fingerprint, clock.now());
+  const point = await newestPoint(repository, backedUp, clock.now());
+  const tested = await lastTestRestore(repository, backedUp ?? context.fingerprint, clock.now());
   const logs = await assessLogs(cluster, observation, rebuilt, backup);
   const nodeInfo = await assessNodes(cluster, observation, rebuilt, settings);
   const copyInfo = await assessCopies(context, { observation, rebuilt, logs, settings });
@@ -108,7 +111,7 @@ export async function assessOnce(
     logs: logs.map((log) => withShortCopies(log, wiped, copyInfo)),
     partitions: assessPartitions(evidence, rebuilt, copyInfo),
     // The archive is read after the logs, so that a trim during the assessment does not look like a gap.
-    ...(await assessArchive(context, fingerprint ?? context.fingerprint, answering)),
+    ...(await assessArchive(context, backedUp ?? context.fingerprint, answering)),
   };
   const schema = store.registers.get(SCHEMA);
   const subscriptions = (schema && listSubscriptions(schema.bytes)) ?? [];
@@ -151,7 +154,7 @@ export async function assessOnce(
       ...(lsns?.problems ?? []),
     ],
   });
-  const revised = await withRepository(context, { observation, findings: checked });
+  const revised = await withRepository(context, { observation, findings: checked, successor });
   const differences = (await given.differences) ?? [];
   const findings = withDifferences([...revised, ...(reads?.report(revised) ?? [])], differences);
   const isUnusable =

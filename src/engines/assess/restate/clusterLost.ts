@@ -1,5 +1,6 @@
 import type { Finding } from '../../../core/findings/finding.ts';
 import {
+  reportOldFingerprint,
   reportRestoredElsewhere,
   withPredecessor,
   withRemains,
@@ -22,6 +23,8 @@ import { findReplacement } from './moves.ts';
 interface CheckedObservation {
   readonly observation: RestateObservation;
   readonly findings: Finding[];
+  /** See `findSuccessor`. */
+  readonly successor: bigint | undefined;
 }
 
 /**
@@ -33,7 +36,8 @@ export async function withRepository(
   context: RestateContext,
   checked: CheckedObservation,
 ): Promise<Finding[]> {
-  const { fingerprint } = context;
+  const { backups, fingerprint } = context;
+  const { successor } = checked;
   const isReadable = checked.findings.every(({ code }) => code !== 'REPOSITORY_UNREACHABLE');
   const replacement = isReadable && (await findReplacement(context));
   if (replacement) return [replacement];
@@ -42,12 +46,15 @@ export async function withRepository(
       isReadable && mayBeLost(context, checked.observation) ? await readBackedUp(context) : undefined;
     if (backedUp === undefined) return await findPredecessor(context, checked);
     const remains = await observeRemains({ ...context, backedUp, skipsRemoteDirectories: true });
-    return withRemains(checked.findings, remains, { ...backedUp, isConfigured: fingerprint !== undefined });
+    const restorable = backups && successor ? await summarizeBackups(backups, successor) : backedUp;
+    return withRemains(checked.findings, remains, { ...restorable, isConfigured: fingerprint !== undefined });
   });
   const restored = isReadable
     ? await orUnreadable(() => findRestoredElsewhere(context, checked.observation))
     : {};
-  return listOf(restored.value, ...(value ?? checked.findings));
+  const findings = value ?? checked.findings;
+  const isExplained = successor === undefined || findings.some(({ code }) => code === 'CLUSTER_REPLACED');
+  return listOf(restored.value, ...findings, !isExplained && reportOldFingerprint(successor));
 }
 
 /** A restored cluster counts as running for this long after its last backup. */

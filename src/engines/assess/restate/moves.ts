@@ -17,6 +17,7 @@ import { readPromotion } from '../../../repository/restate/bases/promotions.ts';
 import { RecordArchive } from '../../../repository/restate/records/recordArchive.ts';
 import type { RestateContext } from '../../restate/context.ts';
 import { decodedOrUndefined, decodeNodes, decodePartitionTable } from '../../restate/format/decode.ts';
+import { readLineage } from '../../restate/moments/lineage/replacement.ts';
 import { readUnlisted, wasSeededAsStandby, withUnlistedClusters } from '../../restate/moments/unlisted.ts';
 import { orUnreadable, readNewestRegisters } from '../../restate/observe/backedUp.ts';
 import { cachedNodes } from '../../restate/observe/identity.ts';
@@ -71,6 +72,18 @@ export async function findReplacement(context: RestateContext): Promise<Finding 
   const record = await findRecord(context);
   const report = record?.isBackedUp ? reportReplacement : reportUnfinishedReplacement;
   return record && report(record, context.standbyConfig);
+}
+
+/** Finds the cluster whose backups a restore would use, if that is not the configured one. */
+export async function findSuccessor(
+  context: RestateContext,
+  { nodes }: RestateObservation,
+): Promise<bigint | undefined> {
+  const { fingerprint } = context;
+  // The usual case needs no request to the repository.
+  if (nodes.some((node) => cachedNodes(node)?.fingerprint === fingerprint)) return undefined;
+  const { value } = await orUnreadable(() => readLineage(context, nodes));
+  return value?.current === fingerprint || value?.isPromoted ? undefined : value?.current;
 }
 
 /** A promotion backs up the new cluster as soon as that cluster has answered a call. */

@@ -174,6 +174,13 @@ export function reportUnfinishedRestore(at: number | undefined): Finding {
   return { code: 'RESTORE_UNFINISHED', message };
 }
 
+export function reportOldFingerprint(successor: bigint): Finding {
+  const message =
+    `A restore has replaced the configured cluster with cluster ${successor}, whose backups are shown here. ` +
+    `Unless that restore was a rehearsal, set \`cluster.fingerprint\` to "${successor}".`;
+  return { code: 'CONFIG_OUTDATED', severity: 'info', message };
+}
+
 /** `restored` describes the other cluster, which counts as running for `minutes` after its last backup. */
 export function reportRestoredElsewhere(restored: string, minutes: number): Finding {
   const message =

@@ -1,5 +1,6 @@
 import { shellText } from '../../../../core/commandLine.ts';
 import { type DrError, refusal, usageError } from '../../../../core/errors.ts';
+import type { NodeEvidence } from '../../../../core/restate/evidence.ts';
 import { listOf } from '../../../../core/text.ts';
 import {
   describeCluster,
@@ -16,6 +17,7 @@ import {
   describeUnknownHistory,
 } from '../../../common/ambiguousHistory.ts';
 import { type RestateConnection, requireBackups } from '../../connection.ts';
+import type { RestateContext } from '../../context.ts';
 import { orUnreadable } from '../../observe/backedUp.ts';
 import { cachedNodes } from '../../observe/identity.ts';
 
@@ -24,14 +26,18 @@ import { cachedNodes } from '../../observe/identity.ts';
  * that read backups follow the replacement, a restore asks, and commands that act on the replaced cluster refuse.
  */
 
-/** Returns `undefined` without a repository or a configured fingerprint. */
-async function readLineage(connection: RestateConnection): Promise<Lineage | undefined> {
-  const { backups, fingerprint, cluster } = connection;
+/** Returns `undefined` without a repository or a configured fingerprint. `nodes` spares a new observation. */
+export async function readLineage(
+  { backups, fingerprint, cluster }: RestateContext,
+  nodes?: readonly NodeEvidence[],
+): Promise<Lineage | undefined> {
   if (backups === undefined || fingerprint === undefined) return undefined;
   const lineage = await findLineage(backups, fingerprint);
   if (lineage.current === fingerprint || lineage.isPromoted) return lineage;
   // The operator may have returned to the old nodes, or the restore made a copy since their last backup.
-  const isRunning = (await cluster.observe()).some((node) => cachedNodes(node)?.fingerprint === fingerprint);
+  const isRunning = (nodes ?? (await cluster.observe())).some(
+    (node) => cachedNodes(node)?.fingerprint === fingerprint,
+  );
   return isRunning ? { ...lineage, current: fingerprint, inDoubt: [] } : lineage;
 }
 
