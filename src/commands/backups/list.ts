@@ -16,6 +16,7 @@ import { requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
   findCurrentBranch,
+  listNeededSets,
   listSets,
   openBranches,
 } from '../../engines/restate/backup/branches.ts';
@@ -98,7 +99,8 @@ async function listRestate(app: Cli, connection: RestateConnection): Promise<Exi
       ...retentionText(stored),
     ].join('\n'),
   );
-  const isIntact = !branches.some(isDamaged) && problems.length === 0 && stored.damage === undefined;
+  const needed = branches.map((branch) => ({ ...branch, snapshots: listNeededSets(branch.snapshots) }));
+  const isIntact = !needed.some(isDamaged) && problems.length === 0 && stored.damage === undefined;
   return isIntact ? EXIT.done : EXIT.attention;
 }
 

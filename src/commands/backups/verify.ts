@@ -52,6 +52,7 @@ const UNREAD =
 const NO_ENTRIES =
   'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries. To check only the chains, pass --no-data.';
 const LEFTOVER = 'No restore reads this batch, because its contents were stored again in other objects.';
+const SUPERSEDED = 'No recovery needs it, because a later backup of the registers is intact.';
 const NO_RECORDS =
   'These backups hold only metadata, and NO RECORD. `vlog-dr backup` saves the records. To check only the metadata, pass --no-data.';
 
@@ -187,7 +188,13 @@ function verdictText(app: Cli, result: BackupsVerifyResult, options: Options<'ba
   const putBack =
     'Put the missing records back from an earlier version or a replica of the bucket. ' +
     'Run `vlog-dr doctor` to check whether a lifecycle rule deletes them.';
-  const advice = needed ? listOf(!app.isLed && next) : listOf(isDamaged && upload, isIncomplete && putBack);
+  const hasDamagedChain = result.logs.some((log) => log.problems.some(({ kind }) => kind === 'damaged'));
+  const replace =
+    'Put the damaged records back from an earlier version or a replica of the bucket. ' +
+    '`vlog-dr assess` shows whether the newest snapshot of a log is affected, and how to replace it.';
+  const advice = needed
+    ? listOf(!app.isLed && next)
+    : listOf(isDamaged && upload, isIncomplete && putBack, hasDamagedChain && replace);
   return [...verdicts, ...truncateLines(problems), ...advice].join('\n');
 }
 
@@ -208,6 +215,10 @@ async function verifyRestate(
   for (const branch of await findBranches(deps, await findCurrentBranch(deps)))
     branches.push(await verifyBranch(backups, branch, options.flag('data') ? app : undefined));
   if (options.flag('data')) for (const branch of branches) await recordChunkDamage(deps, branch);
+  const unneeded = branches
+    .flatMap(({ superseded = [] }) => superseded)
+    .map(({ key, problem }) => `${key} is damaged: ${toSentence(problem)} ${SUPERSEDED}`);
+  for (const line of truncateLines(unneeded)) app.reporter.warn(line);
   const registerSets = sumBy(branches, (branch) => branch.registerSets);
   const problems = branches.flatMap((branch) => branch.problems);
   const current = branches.find(({ state }) => state === 'current');

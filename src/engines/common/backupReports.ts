@@ -167,9 +167,11 @@ const historyProblemSchema = z.object({
   message: z.string(),
 });
 
-const archiveVerdictSchema = archiveReportSchema
-  .omit({ histories: true })
-  .extend({ registerSets: z.number() });
+const archiveVerdictSchema = archiveReportSchema.omit({ histories: true }).extend({
+  registerSets: z.number(),
+  /** The damaged register sets of a branch that a later, intact one has replaced. They do not fail the check. */
+  superseded: z.array(z.object({ key: z.string(), problem: z.string() })).exactOptional(),
+});
 
 /** How much `backups verify` read of a log's entries. */
 const dataVerdictSchema = z.object({

@@ -2,6 +2,7 @@ import { listVersions } from '../../../core/registerSet.ts';
 import { findUnreadable } from '../../../repository/checks/content.ts';
 import { checkConfigs } from '../../../repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
+import { toSentence } from '../../../repository/checks/problem.ts';
 import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
@@ -73,6 +74,20 @@ const SETS_AT_A_TIME = 16;
 
 export type VerifiedBranch = NonNullable<NonNullable<BackupsVerifyResult['restate']>['branches']>[number];
 
+const BACK_UP_AGAIN = 'Run `vlog-dr backup` to write a new backup of the registers.';
+const PUT_BACK = 'Put it back from an earlier version or a replica of the bucket.';
+
+/**
+ * Returns the newest intact backup of the store and all later backups, which are the ones that a rebuild reads. Bases and
+ * restore points have their own registers. `sets` are ordered oldest first.
+ */
+export function listNeededSets<T extends Pick<BackupsListResult['snapshots'][number], 'state' | 'source'>>(
+  sets: readonly T[],
+): T[] {
+  const newest = sets.findLastIndex(({ state, source }) => state === 'sound' && source === 'store');
+  return sets.slice(Math.max(0, newest));
+}
+
 export async function verifyBranch(
   backups: SetBackups,
   { fingerprint, report, problems: ofOrigin }: BranchListing,
@@ -80,10 +95,21 @@ export async function verifyBranch(
   reading: ProgressDeps | undefined,
 ): Promise<VerifiedBranch> {
   const refs = await backups.list(fingerprint);
-  const sets = await TaskPool.each(refs, SETS_AT_A_TIME, async (ref): Promise<ArchiveProblem[]> => {
+  const sets = await TaskPool.each(refs, SETS_AT_A_TIME, async (ref) => {
     const item = await backups.read(ref);
-    return 'problem' in item ? [{ key: ref.key, state: 'damaged', problem: item.problem }] : [];
+    return 'problem' in item
+      ? { ...ref, state: 'damaged' as const, problem: item.problem }
+      : { ...ref, state: 'sound' as const };
   });
+  const needed = listNeededSets(sets);
+  const damaged = sets.filter((set) => set.state === 'damaged');
+  const advice = report.state === 'current' ? BACK_UP_AGAIN : PUT_BACK;
+  const ofSets = damaged
+    .filter((set) => needed.includes(set))
+    .map(({ key, state, problem }) => ({ key, state, problem: `${toSentence(problem)} ${advice}` }));
+  const superseded = damaged
+    .filter((set) => !needed.includes(set))
+    .map(({ key, problem }) => ({ key, problem }));
   const { damage } = await readRetention(backups.repository, [String(fingerprint)]);
   const ofRetention: ArchiveProblem[] = damage ? [{ ...damage, state: 'damaged' }] : [];
   const archive = new RecordArchive(backups.repository, fingerprint);
@@ -100,7 +126,8 @@ export async function verifyBranch(
     ...report,
     registerSets: refs.length,
     restorable: [...verdict.restorable],
-    problems: [...ofOrigin, ...ofRetention, ...sets.flat(), ...ofArchive, ...ofCurrent].map(toProblemReport),
+    problems: [...ofOrigin, ...ofRetention, ...ofSets, ...ofArchive, ...ofCurrent].map(toProblemReport),
+    ...(superseded.length > 0 && { superseded }),
   };
 }
 

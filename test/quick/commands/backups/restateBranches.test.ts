@@ -51,3 +51,19 @@ test('a rehearsal under another name does not change the cluster that is describ
   expect((await json('backups', 'list')).fingerprint).toBe('7');
   expect((await json('assess')).archive.restorable).toMatchObject([{ until: 101 }]);
 });
+
+test('a damaged backup of the registers has advice, and fails the check until a later one is intact', async () => {
+  const key = await sample.addSet(2);
+  await writeFile(join(dir, 'repo', key), 'damaged');
+  const verify = () => run('backups', 'verify', '--no-data');
+  expect(await verify()).toMatchObject({ code: 3, stdout: expect.stringMatching(/Run\s+`vlog-dr backup`/) });
+  expect((await run('backups', 'list')).code).toBe(3);
+
+  // No node caches the epochs, so a rebuild would still look for the damaged backup.
+  await sample.addSet(3, 'caches');
+  expect((await verify()).code).toBe(3);
+
+  await sample.addSet(4);
+  expect(await verify()).toMatchObject({ code: 0, stderr: expect.stringContaining(`${key} is damaged`) });
+  expect(await run('backups', 'list')).toMatchObject({ code: 0, stdout: expect.stringContaining('DAMAGED') });
+});
