@@ -158,4 +158,6 @@ export interface DataBackup {
   readonly archive: LogArchive;
   /** Uploads only missing entries, instead of also rewriting small objects as larger ones. */
   readonly skipsMerging?: boolean;
+  /** The objects that this backup has already uploaded again, because they were lost or damaged. */
+  readonly replaced?: readonly { readonly logId: LogId; readonly sizeBytes: number }[];
 }

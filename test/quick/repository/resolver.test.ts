@@ -112,6 +112,16 @@ test("a prune keeps a restored cluster's upload while its source has no other co
   expect(await verify(site, point.id)).toEqual([]);
 });
 
+test('a backup counts the lost object that it has uploaded again', async () => {
+  const site = await RestoredSite.withHistory();
+  await site.log().reconfigure();
+  await backUp(site);
+  await site.world.repository.delete((await site.listObjects())[0]);
+  const { sentObjects, sentBytes } = await backUp(site);
+  expect(sentObjects).toBe(1);
+  expect(sentBytes).toBeGreaterThan(0);
+});
+
 test('a prune keeps the chain snapshot that lets a point use another object', async () => {
   const site = await RestoredSite.withHistory();
   await site.compact();

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { type DataObject, type Span, union, without } from '../../../core/archive.ts';
 import { positionSchema } from '../../../core/codec/common.ts';
-import { grouped } from '../../../core/compare.ts';
+import { grouped, sumBy } from '../../../core/compare.ts';
 import { DrError, messageOf } from '../../../core/errors.ts';
 import type { LogId, LogletId } from '../../../core/ids.ts';
 import type { Chain, Segment } from '../../../core/native/chain.ts';
@@ -60,7 +60,8 @@ async function backupLog(
   report: (detail: string) => void,
 ): Promise<LogDataBackup> {
   const { view } = logContext(deps.cluster, logId);
-  const sent = { sentObjects: 0, sentBytes: 0 };
+  const replaced = (deps.replaced ?? []).filter((object) => object.logId === logId);
+  const sent = { sentObjects: replaced.length, sentBytes: sumBy(replaced, ({ sizeBytes }) => sizeBytes) };
   const progress = ({ index }: Segment, { sizeBytes }: DataObject): void => {
     sent.sentObjects += 1;
     sent.sentBytes += sizeBytes;

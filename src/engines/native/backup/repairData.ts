@@ -1,4 +1,5 @@
 import { coverageOf, type DataObject, within } from '../../../core/archive.ts';
+import type { LogId } from '../../../core/ids.ts';
 import type { Entry } from '../../../core/native/chain.ts';
 import { type Chain, findSegment, type Segment } from '../../../core/native/chain.ts';
 import { HOUR_MS } from '../../../core/quantities.ts';
@@ -28,6 +29,10 @@ import { withMethods } from '../../../system/ports.ts';
 import { collectEntries, readSpan } from '../client/readSpan.ts';
 import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
 
+interface Repair extends DataBackup {
+  readonly onUpload?: (logId: LogId, object: DataObject) => void;
+}
+
 /**
  * A backup skips every segment that has a manifest, so the objects that the manifests name must be checked
  * before it. This uploads the lost ones again. The returned dependencies hide the manifests that stay broken,
@@ -53,9 +58,11 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
     resolver,
     chains.flatMap((chain) => index.listWholeSegments(chain)),
   );
-  const hidden = await replaceObjects(deps, chains, { broken, damaged: listUnreplaced(damage, index) });
+  const replaced: { logId: LogId; sizeBytes: number }[] = [];
+  const repair: Repair = { ...deps, onUpload: (logId, { sizeBytes }) => replaced.push({ logId, sizeBytes }) };
+  const hidden = await replaceObjects(repair, chains, { broken, damaged: listUnreplaced(damage, index) });
   await damage.save(clusterId, cluster.clock.now());
-  return { cluster, archive: archive.withRepository(hideObjects(damage.intact, hidden)) };
+  return { cluster, archive: archive.withRepository(hideObjects(damage.intact, hidden)), replaced };
 }
 
 /**
@@ -110,7 +117,7 @@ export async function preparePointBackup(
  * still name an unusable object, or are unusable themselves.
  */
 export async function replaceObjects(
-  deps: DataBackup,
+  deps: Repair,
   chains: readonly Chain[],
   { broken, damaged }: { readonly broken: readonly BrokenNeed[]; readonly damaged: readonly string[] },
 ): Promise<Set<string>> {
@@ -162,7 +169,7 @@ function findSegmentOf(chains: readonly Chain[], { logId, logletId }: LogletRef)
  * restore's reader has then read its entries, or `undefined` if they are not available.
  */
 async function replaceObject(
-  { cluster, archive }: DataBackup,
+  { cluster, archive, onUpload }: Repair,
   resolver: Resolver,
   {
     chains,
@@ -190,6 +197,7 @@ async function replaceObject(
   if (bytes === undefined) return undefined;
   const stored = await archive.putEncoded({ clusterId, logId, logletId, from, to, bytes });
   if (!(await archive.isIntact(logId, logletId, stored))) return undefined;
+  onUpload?.(logId, stored);
   cluster.reporter.note(
     `Positions ${from} to ${to} of log ${logId} were damaged or missing in the repository, and were uploaded again.`,
   );

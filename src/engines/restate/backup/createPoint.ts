@@ -108,7 +108,27 @@ export async function createRestatePoint(
   const base = await copyOrRefuse(() => completeBase(point));
   const written = await points.write({ ...point, base: { id: base.id, at: base.at } });
   await copying.snapshotCache?.fill(copying, new Bases(points.repository, owner.fingerprint), base);
-  return { point: written, tries, warnings: [...warnings, ...settingWarnings], needsVolumes: false };
+  const backupWarnings = await backUpResumed(cluster, request);
+  return {
+    point: written,
+    tries,
+    warnings: [...warnings, ...settingWarnings, ...backupWarnings],
+    needsVolumes: false,
+  };
+}
+
+/** The pause has given every log a new segment. The point is complete even if this backup fails. */
+async function backUpResumed(
+  cluster: RestateCluster,
+  { backups, expected }: CreateRequest,
+): Promise<string[]> {
+  try {
+    await saveSet({ backups, cluster }, await takeSet(cluster, expected));
+    return [];
+  } catch (error) {
+    if (!isFailure(error)) throw error;
+    return [`The registers were not backed up after the point: ${causeOf(error)} Run \`vlog-dr backup\`.`];
+  }
 }
 
 /** A restore point seals every log, and a log that gets no new segment would stay stopped. */

@@ -220,6 +220,13 @@ test('records the snapshots of all partitions even if no node reports on them in
   });
 });
 
+test('the backup of the registers includes the segments that a point has added', async () => {
+  const { deps, cluster, request } = preparePoint();
+  await createRestatePoint(deps, request);
+  const { document } = await request.backups.find(FINGERPRINT);
+  expect(document.set.get(CHAINS).version).toBe((await cluster.registers.get(CHAINS)).version);
+});
+
 test('a point of a cluster without a snapshot destination holds every record', async () => {
   const { deps, repository, request } = preparePoint();
   const { point, needsVolumes } = await createRestatePoint(deps, request);
