@@ -34,7 +34,10 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
   const intervalMs = options.duration('interval', { bare: SECOND_MS }) ?? DEFAULT_INTERVAL_S * SECOND_MS;
   if (isWatch) return watch(app, connection, { intervalMs, options });
   const log = options.text('log');
-  const assessment = await withUnfinishedRun(await assessAny(connection), app.runs(connection.config));
+  const assessment = await withUnfinishedRun(
+    await showWhileSlow(app, assessAny(connection)),
+    app.runs(connection.config),
+  );
   if (log !== undefined && !assessment.logs.some(({ logId }) => logId === log))
     throw usageError(`Neither the MetaStore nor any reachable server has a log ${log}.`);
   if (page !== undefined) {
@@ -47,6 +50,28 @@ export const assessCommand: Command<App, 'assess'> = async (app, _, options) => 
   app.out.result(assessment, () => assessTexts(assessment, detail), next);
   return chooseExit(assessment);
 };
+
+/** An assessment usually takes less, but a server that accepts connections and never answers delays it. */
+const STILL_MS = 2_000;
+
+/** Shows a stage if an operator is watching a slow assessment. */
+export async function showWhileSlow<T>(
+  { clock, reporter, prompter }: Pick<App, 'clock' | 'reporter' | 'prompter'>,
+  assessing: Promise<T>,
+): Promise<T> {
+  if (!prompter.interactive) return await assessing;
+  const timer = new AbortController();
+  const shown = clock.sleep(STILL_MS, timer.signal).then(
+    () => reporter.stage('waiting for the servers and the repository'),
+    () => undefined,
+  );
+  try {
+    return await assessing;
+  } finally {
+    timer.abort();
+    (await shown)?.done();
+  }
+}
 
 export function assessAny(connection: AnyConnection): Promise<Assessment> {
   return withWaitLimit(THROTTLED_MS, async () => {

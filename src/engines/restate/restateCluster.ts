@@ -23,6 +23,7 @@ import { readApplicationSettings } from './client/applicationSettings.ts';
 import { CONTROLLER, RestateClient, type RestateClientOptions } from './client/client.ts';
 import { Fabric } from './client/fabric/fabric.ts';
 import { readCopy, readDigest } from './client/logServerCalls.ts';
+import { NodeObserver } from './client/nodeObserver.ts';
 import {
   addressesIn,
   askDefaultFeatures,
@@ -82,6 +83,7 @@ export class GrpcRestateCluster implements RestateCluster {
   readonly #addressBook: AddressBook | undefined;
   readonly #query: Query = (text) => askTables(this.client, this.#known.distinct(), text);
   readonly #stores: StoreLocator;
+  readonly #observer: NodeObserver;
   #view: Promise<ClientView> | undefined;
 
   constructor(options: RestateClusterOptions) {
@@ -89,6 +91,8 @@ export class GrpcRestateCluster implements RestateCluster {
     this.records = new Fabric(this.client, CONTROL_TIMEOUT_MS);
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#addressBook = options.addressBook;
+    const ask = (address: string): Promise<NodeEvidence> => observeNode(this.client, address);
+    this.#observer = new NodeObserver(ask, systemClock, options.requestTimeoutMs);
     this.#known = new KnownAddresses(options.addresses.map(normalAddress));
     this.#names = new Map(options.nodes?.map(({ name, address }) => [normalAddress(address), name]));
     this.#stores = new StoreLocator(this.client, () => this.#known.distinct(), options);
@@ -113,7 +117,7 @@ export class GrpcRestateCluster implements RestateCluster {
     const found = new Set(this.#known.all());
     let asked = [...found];
     while (asked.length > 0) {
-      for (const one of await Promise.all(asked.map((address) => observeNode(this.client, address)))) {
+      for (const one of await Promise.all(asked.map((address) => this.#observer.observe(address)))) {
         seen.set(one.address, one);
         if (one.answer.kind === 'answered')
           for (const address of addressesIn(one.answer.caches)) found.add(address);
