@@ -37,6 +37,7 @@ steps:
       - id: later
         title: Not yet
         consequence: Nothing is changed. New records still get fewer copies.
+        recommendedWhen: { repairable: false }
         stop: >-
           Nothing was changed. Start new nodes with the same cluster-name and metadata settings as the others, and run this
           playbook again.

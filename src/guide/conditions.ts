@@ -217,6 +217,14 @@ const CHECKS: {
     );
   },
 
+  repairable: (wanted, { assessment: { findings } }) =>
+    asWanted(
+      wanted,
+      findings.some(({ next }) => next?.verb === 'repair'),
+      'A finding proposes a repair.',
+      'No finding proposes a repair.',
+    ),
+
   remembered: (wanted, { assessment: { logServers } }) =>
     asWanted(
       wanted,

@@ -67,6 +67,8 @@ const atomsSchema = z.strictObject({
    * log-store of one of them.
    */
   downNodesWiped: z.boolean().optional(),
+  /** Whether a finding proposes `repair`. */
+  repairable: z.boolean().optional(),
   /** Whether some node of a Restate cluster still has the registers in memory. */
   remembered: z.boolean().optional(),
   /** Whether an ensemble for ZooKeeper loglets is in service. */
