@@ -60,7 +60,7 @@ async function mayContinueAfter(
   );
 }
 
-/** These say that a check has failed, or that the playbook cannot go on. */
+/** These say that a check has failed, or that the playbook cannot continue. */
 const OF_THE_PLAYBOOK: readonly ErrorCode[] = ['E_STEP_FAILED', 'E_STEP_UNVERIFIED', 'E_PLAYBOOK_UNFIT'];
 
 async function runAndVerify(context: Context, step: RunStep): Promise<StepEnd> {

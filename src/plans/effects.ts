@@ -9,7 +9,7 @@ const sentences = z.array(z.string());
 
 /** Everything that a plan gives up, in full sentences. */
 export const effectsSchema = z.object({
-  /** What the cluster's own logs lose, and whether that is proven. */
+  /** The loss in the cluster's own logs, and whether it is proven. */
   logs: sentences,
   /** What other applications lose that use the same etcd or ZooKeeper. */
   applications: sentences.optional(),
@@ -20,13 +20,13 @@ export const effectsSchema = z.object({
 });
 export type Effects = Frozen<z.infer<typeof effectsSchema>>;
 
-/** What an operator needs in order to decide on a plan. */
+/** The facts that an operator needs in order to decide on a plan. */
 export interface PlanSummary {
   readonly effects: Effects;
   /** The moment to which the plan takes the cluster back. */
   readonly restoredTo?: number;
   /**
-   * Present if these lines, the effects and the plan's problems can stand in for the plan's text.
+   * Present if these lines, the effects and the plan's problems can replace the plan's text.
    */
   readonly brief?: Brief | undefined;
 }

@@ -62,7 +62,7 @@ export function plannedResult<Results extends z.ZodRawShape>(plan: z.ZodRawShape
     tasks: z.array(z.string()).optional(),
     /** The tasks without which a restart of a member may undo the recovery. */
     restartFaults: z.array(z.string()).optional(),
-    /** What the plan gives up. Absent for the kinds of plans that state it only through their consents. */
+    /** Everything that the plan gives up. Absent for the kinds of plans that state it only through their consents. */
     effects: effectsSchema.optional(),
     applied: z.boolean(),
     runId: z.string().optional(),

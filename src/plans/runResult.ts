@@ -3,7 +3,7 @@ import { tryDecodeJson } from '../core/codec/chain.ts';
 import { type Frozen, toJson } from '../core/codec/common.ts';
 import { effectsSchema } from './effects.ts';
 
-/** What a finished run has found, for the report of its incident. */
+/** The findings of a finished run, for the report of its incident. */
 const runResultSchema = z.object({
   effects: effectsSchema.exactOptional(),
   isServing: z.boolean().exactOptional(),

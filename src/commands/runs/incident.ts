@@ -27,7 +27,7 @@ const incidentRunSchema = z.object({
   /** How the plan was confirmed, and the risks that were accepted for it. */
   confirmation: z.enum(['typed', 'yes']).exactOptional(),
   consents: z.array(z.string()),
-  /** What the run gave up. For a run that has not finished, it is what its plan would give up. */
+  /** A run that has not finished has the effects of its plan. */
   effects: effectsSchema.exactOptional(),
   restoredTo: z.number().exactOptional(),
   isServing: z.boolean().exactOptional(),
@@ -40,7 +40,7 @@ const incidentSchema = z.object({
   /** The runs of playbooks and of commands, oldest first. */
   runs: z.array(incidentRunSchema),
   startedAt: z.number(),
-  /** The end of the run after which the logs were seen to accept appends for good. `null` if no run saw that. */
+  /** The end of the last recovery, which has seen the logs accept appends. `null` if no run saw that. */
   backAt: z.number().nullable(),
   /** The time from the first run until `backAt`. */
   recoveryMs: z.number().nullable(),
