@@ -122,6 +122,9 @@ export function handOver(
 export function withHandedOver<Own extends Remembered>(own: Own, handover: Handover | undefined): Own {
   if (handover === undefined) return own;
   const { registers: _, seenTails: __, unknowns, ...steps } = handover;
-  const others = own.unknowns.filter(({ code }) => unknowns.every((one) => one.code !== code));
+  // The unfinished rebuild may itself have sealed the last loglets, which is no sign of other log-servers.
+  const others = own.unknowns.filter(
+    ({ code }) => code !== 'LOG_SERVERS' && unknowns.every((one) => one.code !== code),
+  );
   return { ...steps, ...own, unknowns: [...unknowns, ...others] };
 }

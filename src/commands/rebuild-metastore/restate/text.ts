@@ -84,8 +84,17 @@ export function verdictText(plan: RegistersPlan): string {
     verdict === 'unproven' &&
     listDoubtedNodes(plan).length === 0 &&
     logs.every((log) => log.verdict === 'proven' || awaitsCheck(plan, log));
-  const word = isPending ? PENDING : verdict.toUpperCase();
+  const word = isPending ? PENDING : nameVerdict(plan);
   return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
+}
+
+function nameVerdict(plan: RegistersPlan): string {
+  const { verdict } = plan;
+  return verdict === 'proven' && mayLackNodes(plan) ? 'PROVEN IF NO NODE IS MISSING' : verdict.toUpperCase();
+}
+
+export function mayLackNodes({ unknowns }: RegistersPlan): boolean {
+  return unknowns.some(({ code }) => code === 'LOG_SERVERS');
 }
 
 const STORES: Readonly<Record<StoreKind, string>> = {
@@ -247,7 +256,7 @@ function describeVerdict(plan: RegistersPlan): string[] {
   const unproven = idsWith((log) => log.verdict !== 'proven');
   const guessed = idsWith(({ undecided }) => undecided !== undefined);
   return listOf(
-    `Verdict on the logs: ${verdict.toUpperCase()}${unproven.length > 0 ? ` for ${logsText(unproven)}` : ''}.`,
+    `Verdict on the logs: ${nameVerdict(plan)}${unproven.length > 0 ? ` for ${logsText(unproven)}` : ''}.`,
     verdict !== 'proven' &&
       silent.length > 0 &&
       stated.lost === undefined &&

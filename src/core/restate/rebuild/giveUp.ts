@@ -16,10 +16,11 @@ import {
   toNodeId,
   toServerId,
 } from '../values.ts';
-import type { RebuiltSet, Unknown } from './rebuildSet.ts';
+import type { RebuiltSet } from './rebuildSet.ts';
 import type { RebuiltLog } from './rebuiltLog.ts';
 import { asEpoch, asMade, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
 import { appliedBy, findHolders, type Survivors, shortenLog } from './shortenLog.ts';
+import type { Unknown } from './unknown.ts';
 
 /**
  * Builds the registers of a cluster that continues without permanently lost nodes, whose loss leaves its logs

@@ -20,12 +20,14 @@ import {
 import { rebuildLog } from './rebuildLog.ts';
 import { type LogletAnswer, type LogletShape, type RebuiltLog, withProblem } from './rebuiltLog.ts';
 import { asCopy, asMade, isLive, nodeIdAt, type RebuiltRegister, type SetEvidence } from './setEvidence.ts';
-import { doubtUnreachable } from './witnesses.ts';
+import type { Unknown } from './unknown.ts';
+import { doubtLaterNodes, doubtUnreachable } from './witnesses.ts';
 
 interface RebuiltChains {
   readonly logs: readonly RebuiltLog[];
   readonly register: RebuiltRegister;
   readonly problems: readonly Problem[];
+  readonly unknown?: Unknown | undefined;
 }
 
 /**
@@ -36,7 +38,7 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
   const copy = newestCopy(CHAINS, evidence.sets);
   const chains = copy?.set.chains;
   const { shape, guessed } = otherwise(evidence, nodes, chains);
-  const logs = rebuildLogs(evidence, nodes, copy, shape);
+  const { logs, unknown } = rebuildLogs(evidence, nodes, copy, shape);
   const completed = logs.filter((log) => log.completed > 0 || chains?.logs.has(log.logId) !== true);
   const problems = listOf(
     completed.length > 0 && guessed && UNKNOWN_REPLICATION,
@@ -44,7 +46,7 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
   );
   const held = findHeldLogs(copy?.set);
   if (copy !== undefined && completed.length + held.length === 0 && isLive(evidence, CHAINS, copy))
-    return { logs, register: asCopy(CHAINS, copy), problems };
+    return { logs, register: asCopy(CHAINS, copy), problems, unknown };
   const segments = new Map<number, readonly Segment[]>(
     logs.map((log) => [log.logId, log.segments.map(({ segment }) => segment)]),
   );
@@ -62,7 +64,7 @@ export function rebuildChains(evidence: SetEvidence, nodes: readonly ClusterNode
     copy === undefined
       ? 'the log-servers'
       : `${copy.set.name}${completed.length > 0 ? ', completed from the log-servers' : ''}`;
-  return { logs, register: asMade(evidence, { key: CHAINS, content, from }), problems };
+  return { logs, register: asMade(evidence, { key: CHAINS, content, from }), problems, unknown };
 }
 
 function rebuildLogs(
@@ -70,7 +72,7 @@ function rebuildLogs(
   nodes: readonly ClusterNode[],
   copy: FoundRegister | undefined,
   shape: LogletShape,
-): RebuiltLog[] {
+): Pick<RebuiltChains, 'logs' | 'unknown'> {
   const chains = copy?.set.chains;
   const { answers, answering } = answersBy(evidence, nodes);
   const sequencers = new Map(
@@ -102,7 +104,7 @@ function rebuildLogs(
       return log === undefined ? [] : [log];
     });
   // The operator answers for nodes that are given up, and `giveUp.ts` ends the logs that need them.
-  if (evidence.stated.lost !== undefined) return logs;
+  if (evidence.stated.lost !== undefined) return { logs };
   const isWhole = copy !== undefined && logs.every(({ completed }) => completed === 0);
   // Nodes that are still starting will join a store that has its chains, whatever the rebuild does.
   const isInStore = isWhole && copy.set === evidence.sets.find(({ source }) => source === 'store');
@@ -119,11 +121,12 @@ function rebuildLogs(
   const doubts = [doubtUnreachable(evidence, witnesses, { shape, areChainsInUse }), older];
   const usesLogServers = ({ segments }: RebuiltLog) =>
     segments.some(({ segment }) => segment.kind !== 'other');
-  return marked
+  const doubted = marked
     .map((log) =>
       older ? withEarlierRecordsToCopy(log, answers.get(log.logId) ?? new Map(), witnesses) : log,
     )
     .map((log) => (usesLogServers(log) ? doubts.reduce(withProblem, log) : log));
+  return { logs: doubted, unknown: doubtLaterNodes(logs, witnesses) };
 }
 
 /** These nodes wait for a metadata store, or have joined only the placeholders of a rebuild. */

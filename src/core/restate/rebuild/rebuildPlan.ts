@@ -12,7 +12,7 @@ import {
 import { applicationLossSchema } from '../application/application.ts';
 import { STORE_KINDS } from '../evidence.ts';
 import { CHAINS } from '../values.ts';
-import { UNKNOWN_CODES } from './rebuildSet.ts';
+import { UNKNOWN_CODES } from './unknown.ts';
 
 export const registerVersionSchema = z.number().int().min(0).max(0xffff_ffff);
 const segmentSchema = z.strictObject({

@@ -1,4 +1,5 @@
 import { decideVerdict, type Verdict } from '../../evidence.ts';
+import { listOf } from '../../text.ts';
 import { showsExistence } from '../logs/loglets.ts';
 import { type ClusterIdentity, generationsAfter, identify, makeNodeTable } from '../nodes/nodeTable.ts';
 import { newestCopy } from '../sets.ts';
@@ -28,6 +29,7 @@ import {
   type SetEvidence,
   versionsSeen,
 } from './setEvidence.ts';
+import type { Unknown } from './unknown.ts';
 
 export interface RebuiltSet {
   readonly identity?: ClusterIdentity;
@@ -73,7 +75,7 @@ export function rebuildSet(evidence: SetEvidence): RebuiltSet {
     registers,
     logs: foreign.length > 0 ? chains.logs.map((log) => ({ ...log, verdict: 'contradiction' })) : chains.logs,
     passedOver: new Set(epochs.flatMap(({ passedOver }) => passedOver?.id ?? [])),
-    unknowns: listUnknowns(evidence, registers, epochs),
+    unknowns: [...listUnknowns(evidence, registers, epochs), ...listOf(chains.unknown)],
     problems: [
       ...problems,
       ...nodes.problems,
@@ -128,35 +130,6 @@ function olderThanLive(evidence: SetEvidence, registers: readonly RebuiltRegiste
         `but ${newest}. The nodes would refuse an older version, and every later change would fail.`,
     );
   });
-}
-
-/** Saved plans contain these codes, so they are permanent. */
-export const UNKNOWN_CODES = [
-  'FEATURES',
-  'PARTITION_TABLE',
-  'SERVICES',
-  'SERVICES_SINCE_BACKUP',
-  'SERVICES_OWNER',
-  'RULES',
-  'PARTITION_HOLDERS',
-  'RECORD_FORMAT',
-] as const;
-
-/** A fact that the surviving evidence does not contain, with its consequence and a way to supply it. */
-export interface Unknown {
-  readonly code: (typeof UNKNOWN_CODES)[number];
-  /** The value that is written in its place, if the plan shows one. */
-  readonly guess?: string;
-  readonly what: string;
-  readonly consequence: string;
-  readonly supply: string;
-  /** True if a guess is written, which the operator must accept by name. */
-  readonly guessed: boolean;
-  /**
-   * Present if something that users had may be missing. The verdict must then not suggest a complete
-   * recovery.
-   */
-  readonly mayBeMissing?: true;
 }
 
 /**

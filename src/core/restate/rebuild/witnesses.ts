@@ -2,8 +2,9 @@ import { containsCommitQuorum } from '../../quorum.ts';
 import { inflect, listed } from '../../text.ts';
 import { membersOf, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, nodeName, type Problem, toServerId } from '../values.ts';
-import type { LogletShape } from './rebuiltLog.ts';
+import type { LogletShape, RebuiltLog } from './rebuiltLog.ts';
 import { listBlankNodes, listEmptiedNodes, nodeIdAt, type SetEvidence } from './setEvidence.ts';
+import type { Unknown } from './unknown.ts';
 
 /** The log-servers on whose answers a rebuild depends. */
 export interface Witnesses {
@@ -52,6 +53,29 @@ export function doubtUnreachable(
         'If the disk of another node was put back from a snapshot, continuing may LOSE acknowledged work.',
         true,
       );
+}
+
+/**
+ * A log can move to nodes that joined after the newest copy of the registers, and nothing on the older nodes' disks
+ * names them. Only a running node, or a last segment that a register lists and that is still open, rules that out.
+ */
+export function doubtLaterNodes(logs: readonly RebuiltLog[], witnesses: Witnesses): Unknown | undefined {
+  const { nodes, answering, resting } = witnesses;
+  const mayHaveMoved = ({ segments, last }: RebuiltLog): boolean => {
+    const { segment, from } = segments.at(-1) ?? {};
+    return segment?.kind !== 'other' && (from !== 'register' || last !== 'active');
+  };
+  if (resting.size === 0 || resting.size < answering.size || !logs.some(mayHaveMoved)) return undefined;
+  const known = nodes.filter(({ roles }) => roles.includes('log-server')).map(({ name }) => name);
+  return {
+    code: 'LOG_SERVERS',
+    what: `whether the cluster had any log-server besides ${listed(known)}`,
+    consequence:
+      'If it had, the logs may have continued there, and that work is LOST. ' +
+      'Add any other node to `nodes` in the configuration, and plan again.',
+    supply: 'a newer backup (`--from-backup`), or a node that has kept running',
+    guessed: true,
+  };
 }
 
 function reportBlank(evidence: SetEvidence, nodes: readonly ClusterNode[]): Problem | undefined {

@@ -95,7 +95,7 @@ export const restateStaleBackup: RestateScenario = {
   answers: async ({ logs }) => ({
     provision: 'recover',
     rebuild: 'wait',
-    ...consents('rebuild', 'accept-unproven', logs),
+    ...consents('rebuild', 'accept-unproven', [...logs, 'cluster']),
   }),
   expect: MAY_BE_UNDECIDED,
 };

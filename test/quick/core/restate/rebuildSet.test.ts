@@ -105,6 +105,25 @@ describe('completing a stale chain before its version is raised', () => {
   });
 });
 
+describe('a log may have moved to nodes that joined after the backup', () => {
+  const backup = found('backup', 'backup B');
+  const isDoubted = (given: Parameters<typeof rebuilt>[0]) =>
+    rebuilt(given).unknowns.some(({ code, guessed }) => code === 'LOG_SERVERS' && guessed);
+
+  test.each([
+    [['sealed 11/11'], true],
+    [['sealed 11/11', 'open 4/3'], true],
+    [['open 4/3'], false],
+  ])('with the loglets %j, a consent is needed: %s', (loglets, expected) => {
+    expect(isDoubted({ sets: [backup], stored: everywhere({ 0: loglets }) })).toBe(expected);
+  });
+
+  test('unless a node has kept running', () => {
+    const sets = [found('cache', 'the cache of n1'), backup];
+    expect(isDoubted({ observed: LIVE, sets, stored: everywhere({ 0: ['sealed 11/11'] }) })).toBe(false);
+  });
+});
+
 describe('the cluster identity of the registers', () => {
   test.each([
     [

@@ -13,8 +13,10 @@ const TABLE = { what: 'the partition table', guessed: true };
 
 const only = [NODES, CHAINS, PARTITIONS, 'pp_epoch_0'];
 
+const OTHER_SERVERS = { what: 'whether the cluster had any log-server besides n1, n2 and n3', guessed: true };
+
 test.each<[string, FoundSet[], object[]]>([
-  ['nothing', [], [FEATURES, TABLE, SERVICES, LIMITS, HOLDERS]],
+  ['nothing', [], [FEATURES, TABLE, SERVICES, LIMITS, HOLDERS, OTHER_SERVERS]],
   ['a backup', [found('backup', 'backup B')], [LATER_SERVICES, LIMITS]],
   ['a backup without services', [found('backup', 'backup B', { only })], [SERVICES, LIMITS]],
   [
