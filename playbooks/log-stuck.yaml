@@ -12,8 +12,8 @@ appliesWhen:
   metaStore: [ok, degraded]
   not: { finding: [LOGLET_UNSEALABLE, METASTORE_STALE, METASTORE_LOST, FORK, CONTRADICTION] }
 now: >-
-  No entry is lost, and everything can be read. Either a client was killed in the middle of a reconfiguration, or the
-  sequencer process has ended. Any client can finish the reconfiguration, but none has done so yet.
+  A reconfiguration was not finished, or the sequencer process has ended. Any client can continue the log, which gives
+  up no entry, but none has done so yet.
 doNot:
   - command: trying to unseal the loglet, or restarting servers
     because: a seal is permanent by design. The log can only continue in a new loglet.
@@ -61,5 +61,5 @@ steps:
     undo: There is nothing to undo, because this step only adds copies.
 afterwards:
   - >-
-    Find out why the client that started the reconfiguration was killed. If it was a vlog-dr command, `vlog-dr runs list` on
-    its machine shows the run.
+    Unless a recovery has sealed the log, find out which client stopped, and why. If it was a vlog-dr command,
+    `vlog-dr runs list` on its machine shows the run.

@@ -23,7 +23,8 @@ const NAMING = {
   'accept-overwrite': 'The data that the plan lists is overwritten, and its later changes are given up.',
   lost: 'You confirm that this node will never return with its data.',
   'set-aside':
-    'Its data is no longer served, although it may be the newest. It is moved aside or left where it is, not deleted.',
+    'Its data is no longer served, although it may be the newest. It is moved aside or left where it is, not deleted. ' +
+    'If the plan says how to make that data readable, do that instead.',
 } as const;
 
 export type Risk =

@@ -73,7 +73,7 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
       continue;
     }
     // Ask for all consents before planning again, because each plan is slow while servers are unreachable.
-    await interview.askConsents(consents, made.text);
+    await interview.askConsents(consents, made.text, () => screen.remind(made));
     isRepeated = consents.length > 0;
     if (isRepeated) continue;
     const confirm = confirmFor(context, step, item, made.text);

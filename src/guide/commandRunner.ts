@@ -4,6 +4,7 @@ import { assessAny } from '../commands/assess/command.ts';
 import { describeSavedPlan } from '../commands/runs/command.ts';
 import type { App } from '../commands/shared/app.ts';
 import { type AnyPlan, decodePlanFile, findRun, loadKind } from '../commands/shared/savedPlans.ts';
+import type { SeveralLogsResult } from '../commands/shared/severalLogsPlan.ts';
 import { shellText } from '../core/commandLine.ts';
 import type { ExitCode } from '../core/errorCatalogue.ts';
 import { ignoreDrError, ignorePortError } from '../core/errors.ts';
@@ -37,6 +38,13 @@ export interface CliRunner extends Runner {
   anew<T>(work: () => Promise<T>): Promise<T>;
   /** Runs another command in place of this one, and returns its exit code. */
   pass(command: readonly string[]): Promise<ExitCode>;
+}
+
+/** The fields of a command's JSON that a playbook uses. */
+interface Result extends Pick<Outcome, 'restartFaults'> {
+  readonly runId?: unknown;
+  readonly kind?: unknown;
+  readonly results?: readonly SeveralLogsResult[];
 }
 
 const PAUSE_MS = 2_000;
@@ -94,14 +102,14 @@ export function createRunner(app: App, options: Options, onResult?: (document: o
         onDocument?.(document);
         // The first text is the longest.
         const [all = ''] = [text()].flat();
-        const { runId, restartFaults } = document as { readonly runId?: unknown } & Pick<
-          Outcome,
-          'restartFaults'
-        >;
+        const { runId, restartFaults, kind, results } = document as Result;
+        const failed =
+          kind === 'several-logs' ? (results ?? []).filter((one) => one.outcome === 'failed') : [];
         ran = {
           text: all.trimEnd(),
           ...(typeof runId === 'string' && { runId }),
           ...(restartFaults && { restartFaults }),
+          ...(failed.length > 0 && { failedLogs: failed.map(({ logId }) => logId) }),
         };
       },
     };

@@ -73,6 +73,16 @@ export interface Outcome {
   readonly runId?: string;
   /** As in `ApplyResult`. No assessment shows these faults. */
   readonly restartFaults?: string[];
+  /** The logs for which a plan of several logs has failed. */
+  readonly failedLogs?: string[];
+}
+
+/** The item of a step that runs once, or once for all its logs. */
+export const TOGETHER = '';
+
+/** Whether an operator answers every question. */
+export function isAttended({ runner, options }: Context): boolean {
+  return runner.prompter.interactive && !options.yes && options.answers === undefined;
 }
 
 /** One command of a step, and the log or server that it is run for. */

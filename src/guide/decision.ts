@@ -1,7 +1,7 @@
 import { folded } from '../core/text.ts';
 import { effectsText, listEffects } from '../plans/effects.ts';
 import { mergeAlike, STEPS_HEADING } from '../plans/text.ts';
-import type { Context, Planned } from './context.ts';
+import { type Context, isAttended, type Planned } from './context.ts';
 
 /** Shows the plans that one command of a playbook makes while it gains its inputs and consents. */
 export class DecidingScreen {
@@ -43,6 +43,11 @@ export class DecidingScreen {
     runner.say([...head, ...effectsText(effects)].join('\n'));
   }
 
+  /** Shows the effects again, after several questions have pushed them off the screen. */
+  remind({ summary }: Planned): void {
+    if (summary !== undefined) this.#context.runner.say(['', ...effectsText(summary.effects)].join('\n'));
+  }
+
   /** The playbook says what remains to be done after a plan without work. */
   showIdle({ plan, text }: Planned): void {
     const [title = ''] = text.split('\n');
@@ -52,8 +57,7 @@ export class DecidingScreen {
 
   /** Without a prompt, the operator cannot ask for the details. */
   #mayBeBrief(): boolean {
-    const { runner, options } = this.#context;
-    return runner.prompter.interactive && !options.yes && options.answers === undefined && !options.isVerbose;
+    return isAttended(this.#context) && !this.#context.options.isVerbose;
   }
 
   /** A plan lists its steps only once it has its consents. If nothing else has changed, only they are added. */

@@ -1,11 +1,12 @@
 import { consentFlags, flagsText } from '../core/commandLine.ts';
+import { grouped } from '../core/compare.ts';
 import { type ConsentFlag, decodeConsent, RISK_MEANINGS } from '../core/consent.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import { inputArguments, type MissingInput, nameInput } from '../core/missingInput.ts';
-import { listOf, logsText } from '../core/text.ts';
+import { byName, listOf, logsText } from '../core/text.ts';
 import type { Requirements } from '../plans/requirements.ts';
 import { answerKey, answerTo, ask } from './ask.ts';
-import type { Context } from './context.ts';
+import { type Context, isAttended, TOGETHER } from './context.ts';
 import type { RunStep } from './format.ts';
 import { consentExplained, paragraph } from './text.ts';
 
@@ -73,21 +74,34 @@ export class Interview {
 
   /**
    * The operator accepts a risk by typing the name of its flag, never by answering yes. One answer covers a
-   * risk that many logs share, but only for the logs that this plan names.
+   * risk that several logs or nodes share, but only for those that this plan names. `remind` is called whenever
+   * the answers may have pushed the plan off the screen.
    */
-  async askConsents(flags: readonly ConsentFlag[], planText: string): Promise<void> {
-    const brief = consentFlags(flags);
-    const shared = brief.filter((flag) => !flags.includes(flag) && this.#canAnswer(flag));
-    const open = new Set(flags);
-    for (const flag of shared) {
-      const { kind } = decodeConsent(flag);
-      const covered = flags.filter(
-        (one) => !brief.includes(one) && decodeConsent(one).kind === kind && !this.#isPrepared(one),
-      );
-      if (covered.length > 0) await this.#askConsent(flag, covered, planText);
-      for (const one of covered) open.delete(one);
+  async askConsents(flags: readonly ConsentFlag[], planText: string, remind: () => void): Promise<void> {
+    for (const [index, { flag, covered }] of this.#listQuestions(flags).entries()) {
+      await this.#askConsent(flag, covered, planText);
+      if (index % 2 === 1 && isAttended(this.#context)) remind();
     }
-    for (const flag of open) await this.#askConsent(flag, [flag], planText);
+  }
+
+  #listQuestions(flags: readonly ConsentFlag[]): { flag: ConsentFlag; covered: readonly ConsentFlag[] }[] {
+    const brief = consentFlags(flags);
+    const shared = brief
+      .filter((flag) => !flags.includes(flag) && this.#canAnswer(flag))
+      .map((flag) => ({
+        flag,
+        covered: flags.filter(
+          (one) => !brief.includes(one) && kindOf(one) === kindOf(flag) && !this.#isPrepared(one),
+        ),
+      }))
+      .filter(({ covered }) => covered.length > 0);
+    const open = flags.filter((flag) => !shared.some(({ covered }) => covered.includes(flag)));
+    // An answers file has a key for each flag.
+    const groups = grouped(open, (flag): string => (isAttended(this.#context) ? kindOf(flag) : flag));
+    return [
+      ...shared,
+      ...[...groups.values()].flatMap((covered) => covered.slice(0, 1).map((flag) => ({ flag, covered }))),
+    ];
   }
 
   async #askConsent(flag: ConsentFlag, covered: readonly ConsentFlag[], planText: string): Promise<void> {
@@ -100,14 +114,18 @@ export class Interview {
     const introduction = listOf(
       meaning,
       !covered.includes(flag) && `This applies to ${logsText(logs)}.`,
-      canSkip && `To leave log ${this.#item} as it is, answer ${SKIP}.`,
+      canSkip &&
+        `To ${this.#item === TOGETHER ? 'decide for each log' : `leave log ${this.#item} as it is`}, answer ${SKIP}.`,
     );
+    const word = covered.includes(flag)
+      ? [kindOf(flag), ...logs.toSorted(byName)].join(' ')
+      : consentWord(flag);
     runner.say(['', ...paragraph(introduction.join(' '), '  ')].join('\n'));
     const { value, by } = await answerTo(this.#context, {
       ...this.#locate(flag),
       kind: 'typed',
-      message: `Type ${consentWord(flag)} to accept that risk:`,
-      word: consentWord(flag),
+      message: `Type ${word} to accept that risk:`,
+      word,
       ...(canSkip && { declineWord: SKIP }),
       explanation: `${planText}\n\n${consentExplained(flag)}`,
     });
@@ -147,6 +165,10 @@ export class Interview {
   #canAnswer(question: string): boolean {
     return this.#context.runner.prompter.interactive || this.#isPrepared(question);
   }
+}
+
+function kindOf(flag: ConsentFlag): string {
+  return decodeConsent(flag).kind;
 }
 
 function consentWord(flag: ConsentFlag): string {

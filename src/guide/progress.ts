@@ -50,6 +50,8 @@ export const playbookEventSchema = z.discriminatedUnion('type', [
     runId: z.string().exactOptional(),
     /** The tasks without which a restart of a member may undo the command's work. */
     restartFaults: z.array(z.string()).exactOptional(),
+    /** The logs for which a plan of several logs has failed. */
+    failedLogs: z.array(z.string()).exactOptional(),
     /** What the command printed, for the report. */
     text: z.string(),
   }),

@@ -28,6 +28,7 @@ import {
   stepExplained,
   wouldBeDoneText,
 } from './text.ts';
+import { runTogether } from './together.ts';
 
 export type StepEnd = Pick<EventOf<'finished'>, 'outcome' | 'because'>;
 
@@ -65,9 +66,11 @@ const OF_THE_PLAYBOOK: readonly ErrorCode[] = ['E_STEP_FAILED', 'E_STEP_UNVERIFI
 
 async function runAndVerify(context: Context, step: RunStep): Promise<StepEnd> {
   const items = await listItems(context, step);
+  const done = step.each?.of === 'log' ? await runForAll(context, step, items) : new Set();
   let wasNeeded = false;
   const skipped = await forEachItem(context, step, items, async (item) => {
-    if (context.progress.hasRun(step.id, item) || (await runFor(context, step, item))) wasNeeded = true;
+    const hasRun = done.has(item) || context.progress.hasRun(step.id, item);
+    if (hasRun || (await runFor(context, step, item))) wasNeeded = true;
   });
   // A loop that is not `partial` prepares a later step, such as replacing a disk, and must cover every log.
   const needsEveryLog = step.each !== undefined && step.each.partial !== true;
@@ -82,6 +85,22 @@ async function runAndVerify(context: Context, step: RunStep): Promise<StepEnd> {
   const because = skipped ?? (await findUnfinished(context, step));
   if (because !== undefined) return { outcome: 'incomplete', because };
   return { outcome: didSomething(context, step) ? 'done' : 'already so' };
+}
+
+async function runForAll(
+  context: Context,
+  step: RunStep,
+  items: readonly string[],
+): Promise<ReadonlySet<string>> {
+  const { options, progress } = context;
+  if (options.dryRun) return new Set();
+  const { skippedLogs, answers } = progress;
+  const logs = items.filter((log) => !skippedLogs.has(log));
+  const words = step.command.split(/\s+/);
+  const command = words.flatMap((word) =>
+    placeholdersIn(word).includes('log') ? logs : filled(word, answers),
+  );
+  return await runTogether(context, step, { logs, command });
 }
 
 /**

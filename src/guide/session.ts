@@ -2,7 +2,8 @@ import type { App } from '../commands/shared/app.ts';
 import { clusterIdIn } from '../config/config.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
-import { DrError, refusal } from '../core/errors.ts';
+import { DrError, ignoreDrError, refusal } from '../core/errors.ts';
+import { encodeRunResult, type RunResult } from '../plans/runResult.ts';
 import type { JournalRecord } from '../runs/journal.ts';
 import type { OpenRun } from '../runs/store.ts';
 import { hasBegun } from './applyPlanned.ts';
@@ -11,10 +12,17 @@ import { unmet } from './conditions.ts';
 import { type Context, gatherInput, Navigation } from './context.ts';
 import type { Step } from './format.ts';
 import { type Commands, ruleProblems } from './parse.ts';
-import { listEvents, type PlaybookEvent, type PlaybookRun, Progress, playbookRunSchema } from './progress.ts';
+import {
+  listEvents,
+  type PlaybookEvent,
+  type PlaybookRun,
+  Progress,
+  playbookRunSchema,
+  stepEvents,
+} from './progress.ts';
 import { manual, run, type StepEnd } from './run.ts';
 import { describeServiceBack } from './states.ts';
-import { INCOMPLETE, leftOutText, paragraph, stepHead, wouldStopText } from './text.ts';
+import { INCOMPLETE, leftOutText, listRemaining, paragraph, stepHead, wouldStopText } from './text.ts';
 
 type Session = Pick<Context, 'runner' | 'playbook' | 'playbooks' | 'options'>;
 
@@ -85,7 +93,7 @@ export async function walkJournaled(
   };
   // The first outcome counts: the end of the walk, its failure, or an interrupt.
   let finished: Promise<void> | undefined;
-  const finish: OpenRun['finish'] = (outcome) => (finished ??= run.finish(outcome));
+  const finish: OpenRun['finish'] = (...ending) => (finished ??= run.finish(...ending));
   const tellOpen = () =>
     app.reporter.warn(
       `The playbook is unfinished. \`vlog-dr playbook resume ${runId}\` continues at the same step.`,
@@ -96,7 +104,8 @@ export async function walkJournaled(
   });
   try {
     const ended = await walk({ ...session, progress, record, runId });
-    await finish('done');
+    const result = await ignoreDrError(() => summarizeEnd(session, ended));
+    await finish('done', result && encodeRunResult(result));
     return { ...ended, runId };
   } catch (error) {
     // However the operator stops, throw the same error, which says how to resume.
@@ -111,6 +120,22 @@ export async function walkJournaled(
       context: { runId },
     });
   }
+}
+
+/** What the report of the incident needs to know about the end of a playbook. */
+async function summarizeEnd({ runner, playbook, options }: Session, { events }: Ended): Promise<RunResult> {
+  const assessment = await runner.observe();
+  const findings = listRemaining(assessment.findings);
+  const incomplete = playbook.steps.flatMap(({ id, title }) =>
+    stepEvents(events, 'finished', id).flatMap(({ outcome }) =>
+      outcome === 'incomplete' ? `This step is incomplete: ${title}.` : [],
+    ),
+  );
+  const isRecovery = playbook.severity === 'critical' && options.wasServing !== true;
+  return {
+    ...(isRecovery && { isServing: describeServiceBack(assessment) !== undefined }),
+    remaining: [...incomplete, ...findings],
+  };
 }
 
 function neverTwice(): never {

@@ -227,6 +227,14 @@ interface Conclusion {
   readonly isInFull: boolean;
 }
 
+function groupRemaining(findings: PlaybookRunResult['findings']) {
+  return groupByCause(findings.filter((finding) => finding.severity !== 'info'));
+}
+
+export function listRemaining(findings: PlaybookRunResult['findings']): string[] {
+  return groupRemaining(findings).map(({ code, message }) => `${code}: ${withPlainCauses(message)}`);
+}
+
 /** How a run of a playbook ended, step by step, and what is still to be done. */
 export function concludedText(
   playbook: Playbook,
@@ -234,7 +242,7 @@ export function concludedText(
   { afterwards, service, effects, next, isInFull }: Conclusion,
 ): string {
   const { steps, because, findings, runId } = result;
-  const wrong = groupByCause(findings.filter((finding) => finding.severity !== 'info'));
+  const wrong = groupRemaining(findings);
   const isListed = (reason: string): boolean => wrong.some((one) => reason === describeRemaining(one));
   const told = steps
     .filter(({ outcome }) => isInFull || outcome === 'incomplete' || outcome === 'not reached')
@@ -248,7 +256,11 @@ export function concludedText(
       '',
       `Dry run: nothing was changed. \`vlog-dr playbook run ${shellText([playbook.id])}\` runs it for real.`,
     ].join('\n');
+  // The general advice comes first, so that the outcome stays on the screen. Its lines are wrapped only when they
+  // are shown, because flags may be added to their commands before then.
+  const advice = because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : [];
   return [
+    ...(advice.length > 0 ? ['', 'Afterwards:', ...advice] : []),
     '',
     ...(because === undefined ? [] : paragraph(`Stopped by decision: ${because}`, '')),
     ...(service === undefined ? [] : paragraph(service, '')),
@@ -259,10 +271,7 @@ export function concludedText(
       : steps.some(({ outcome }) => outcome === 'incomplete')
         ? 'The assessment finds nothing wrong, but read the output of the incomplete steps.'
         : 'The cluster is healthy again.',
-    ...wrong.flatMap((one) => paragraph(`${one.code}: ${withPlainCauses(one.message)}`, '  ')),
-    // These lines are wrapped only when they are shown, because flags may be added to their commands before
-    // then.
-    ...(because === undefined ? afterwards.map((one) => `- ${one.trim().replace(/\s+/g, ' ')}`) : []),
+    ...listRemaining(findings).flatMap((one) => paragraph(one, '  ')),
     `For a report of this run: \`vlog-dr playbook report ${runId}\``,
     ...listOf(wrong.length > 0 && because === undefined && `Next: ${next}`),
   ].join('\n');

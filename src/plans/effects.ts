@@ -88,6 +88,8 @@ interface JudgedLog {
   readonly logId: string;
   readonly verdict: string;
   readonly decision?: string;
+  /** The end of the missing entries that the repository has. */
+  readonly restorableTo?: bigint | undefined;
   readonly loss: { readonly lost: readonly Interval[]; readonly possiblyLost?: readonly Interval[] };
 }
 
@@ -103,17 +105,26 @@ export function describeRebuiltLogs(logs: readonly JudgedLog[]): string[] {
   const outcome =
     unproven.length === 0
       ? [loss === undefined ? NOTHING_LOST : `${loss} The rest is proven.`]
-      : [loss ?? 'No loss is known.', `This is NOT PROVEN for ${logsText(unproven)}.`];
+      : [loss ?? 'No loss is known.', describeUnproven(unproven, loss !== undefined)];
   return listOf(
     ...(rebuilt.length === 0 ? ['No log is rebuilt.'] : outcome),
     leftOut.length > 0 && `The plan leaves out ${logsText(leftOut)}.`,
   );
 }
 
+export function describeUnproven(logs: readonly string[], hasLoss: boolean): string {
+  const which = logs.length > 0 ? ` for ${logsText(logs)}` : '';
+  return `This is NOT PROVEN${which}, so ${hasLoss ? 'more' : 'entries'} may be lost.`;
+}
+
 export function describeLostPositions(
-  logs: readonly Pick<JudgedLog, 'logId' | 'loss'>[],
+  logs: readonly Pick<JudgedLog, 'logId' | 'loss' | 'restorableTo'>[],
 ): string | undefined {
-  const losses = logs.flatMap(({ logId, loss: { lost, possiblyLost = [] } }) =>
+  // Logs that are known to lack entries come before those that only have an unknown end.
+  const rank = ({ loss, restorableTo }: (typeof logs)[number]): number =>
+    loss.lost.length > 0 || restorableTo !== undefined ? 0 : 1;
+  const sorted = logs.toSorted((a, b) => rank(a) - rank(b));
+  const losses = sorted.flatMap(({ logId, loss: { lost, possiblyLost = [] } }) =>
     listOf(
       lost.length > 0 && `log ${logId} loses positions ${shortRanges(lost)}`,
       possiblyLost.length > 0 && `log ${logId} may lose positions ${shortRanges(possiblyLost)}`,

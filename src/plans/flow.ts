@@ -17,7 +17,7 @@ import { planFileText, type SavedPlan } from './file.ts';
 import { type Decision, hasWork, type Plan } from './plan.ts';
 import { findRequirements, type Requiring } from './requirements.ts';
 import { type Reviewable, reviewText } from './review.ts';
-import { encodeRunResult, type RunResult } from './runResult.ts';
+import { encodeRunResult, type RunResult, type Service } from './runResult.ts';
 
 /** The cluster to which a plan applies, as the flow sees it. The engines supply it. */
 export interface PlanTarget {
@@ -50,15 +50,13 @@ export interface PlanApp<Connection> extends Cli, Files {
 }
 
 /** The result of an apply, as data for `--json` and as text. */
-export interface ApplyResult extends OpenTasks {
+export interface ApplyResult extends OpenTasks, Service {
   readonly results: object;
   readonly text: string;
   /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
   /** Present if the run has learned more about its effects than the plan knew. */
   readonly effects?: Effects;
-  /** Set by a recovery that has seen every one of its logs accept appends. */
-  readonly isServing?: boolean;
   readonly exit: ExitCode;
 }
 
@@ -319,8 +317,8 @@ export async function runPlan<P extends Plan, Connection>(
   try {
     if (begun !== undefined) earlier = listSteps((await runs.show(begun)).records);
     applied = await kind.apply(saved.plan, (await target.openContext(saved.evidence, run)) as never);
-    const { effects = kind.summarize?.(plan).effects, isServing, tasks } = applied;
-    result = omitUndefined({ effects, isServing, tasks });
+    const { effects = kind.summarize?.(plan).effects, isServing, logs, tasks } = applied;
+    result = omitUndefined({ effects, isServing, logs, tasks });
     outcome = 'done';
   } catch (error) {
     const failure = explainFailure(error, { ...run, steps: kind.steps(saved.plan).steps, earlier });

@@ -4,12 +4,19 @@ import { type Frozen, toJson } from '../core/codec/common.ts';
 import { effectsSchema } from './effects.ts';
 
 /** The findings of a finished run, for the report of its incident. */
-const runResultSchema = z.object({
+export const runResultSchema = z.object({
   effects: effectsSchema.exactOptional(),
+  /** Set by a recovery: whether the logs accepted appends at its end. */
   isServing: z.boolean().exactOptional(),
+  /** Present if `isServing` concerns only these logs. */
+  logs: z.array(z.string()).exactOptional(),
   tasks: z.array(z.string()).exactOptional(),
+  /** What still needed attention at the end of a playbook. */
+  remaining: z.array(z.string()).exactOptional(),
 });
 export type RunResult = Frozen<z.infer<typeof runResultSchema>>;
+
+export type Service = Pick<RunResult, 'isServing' | 'logs'>;
 
 export function encodeRunResult(result: RunResult): string {
   return `${toJson({ schemaVersion: 1, ...result })}\n`;

@@ -23,7 +23,14 @@ const UNSIGNED = 'Only authorized writers have written to the repository.';
 
 /** Selects the assumptions that not every plan of this kind makes. `standing` has the first words of the others. */
 export function listDoubts(assumptions: readonly string[], standing: readonly string[]): string[] {
-  return assumptions.filter((one) => ![UNSIGNED, ...standing].some((start) => one.startsWith(start)));
+  return assumptions
+    .filter((one) => ![UNSIGNED, ...standing].some((start) => one.startsWith(start)))
+    .map(toAssumed);
+}
+
+/** Outside the plan's list of assumptions, the sentence would be read as a fact. */
+export function toAssumed(assumption: string): string {
+  return `Assumed: ${assumption}`;
 }
 
 /** Shows only the first of the problems that differ in nothing but the numbers of a log and its positions. */

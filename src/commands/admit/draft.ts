@@ -85,7 +85,7 @@ function draftStore(input: AdmitPlanInput): Draft<AdmitPlan> {
   const assumption =
     toldBy.length === 0
       ? 'This cluster has never been used: no reachable server or store knows of any log or recovery.'
-      : `Any recovery of this cluster that is in progress is known to ${listed(toldBy)}.`;
+      : `Any recovery of this cluster that is in progress is known to ${listSources(toldBy)}.`;
   return {
     schemaVersion: 1,
     kind: 'admit',
@@ -188,4 +188,11 @@ function generationProblems(input: AdmitPlanInput, seen: GenerationsSeen): strin
         `but the registers are at generation ${describeGeneration(registered)}. Finish that recovery first.`,
     ];
   return [];
+}
+
+/** Every log has a snapshot, so the snapshots are only counted. */
+export function listSources(toldBy: readonly string[]): string {
+  const others = toldBy.filter((name) => !name.startsWith('snapshot '));
+  const snapshots = toldBy.length - others.length;
+  return listed(snapshots > 1 ? [...others, `${snapshots} snapshots`] : toldBy);
 }

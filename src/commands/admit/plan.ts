@@ -6,7 +6,7 @@ import { planner } from '../../plans/steps.ts';
 import { endingText, titleOf } from '../../plans/text.ts';
 import type { NativePlanKind } from '../shared/planTarget.ts';
 import { admitSteps, applyAdmit } from './apply.ts';
-import { type AdmitPlan, draftAdmit, listStores } from './draft.ts';
+import { type AdmitPlan, draftAdmit, listSources, listStores } from './draft.ts';
 
 export const planAdmit = planner(draftAdmit, admitSteps);
 
@@ -40,7 +40,7 @@ function admitText(plan: AdmitPlan): string {
     titleOf(plan, `admit ${listed(listStores(plan).map(({ server }) => server))}${store}`),
     plan.generation !== undefined &&
       `The highest generation is ${describeGeneration(plan.generation)}` +
-        `${plan.toldBy.length === 0 ? '' : `, according to ${listed(plan.toldBy)}`}.`,
+        `${plan.toldBy.length === 0 ? '' : `, according to ${listSources(plan.toldBy)}`}.`,
     ...endingText(plan),
   ).join('\n');
 }

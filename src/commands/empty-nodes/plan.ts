@@ -7,7 +7,7 @@ import { adviceText, listed, listOf, momentText } from '../../core/text.ts';
 import type { PlanSummary } from '../../plans/effects.ts';
 import { nextByDecision, refuseByDecision } from '../../plans/flow.ts';
 import { planner, runProcedure } from '../../plans/steps.ts';
-import { actionsText, titleOf } from '../../plans/text.ts';
+import { actionsText, titleOf, toAssumed } from '../../plans/text.ts';
 import type { RestatePlanKind } from '../shared/planTarget.ts';
 import { emptyNodesSteps } from './apply.ts';
 import { draftEmptyNodes, type EmptyNodesPlan, type PlannedNode } from './draft.ts';
@@ -61,7 +61,7 @@ function summarize({
     nodes.length > 0 && `Any work that stays only on ${names} is not restored.`,
     ...unarchived,
   );
-  return { effects: { logs }, brief: { situation, doubts: assumptions } };
+  return { effects: { logs }, brief: { situation, doubts: assumptions.map(toAssumed) } };
 }
 
 function emptyNodesText(plan: EmptyNodesPlan): string {
@@ -104,6 +104,7 @@ export const emptyNodesKind: RestatePlanKind<EmptyNodesPlan> = {
       results: unread.length > 0 ? { setAsideAs, unread } : { setAsideAs },
       // The restore that follows says which work is lost.
       effects: { logs: unread },
+      isServing: false,
       text: listOf(
         // Only a restart shows whether the operator has run the printed commands.
         plan.startsNodes || context.processControl.controlledBy === 'tool'

@@ -9,6 +9,7 @@ import { planner, runProcedure } from '../../plans/steps.ts';
 import {
   adviseBringingBack,
   exitOfRebuild,
+  judgeService,
   planRebuild,
   refuseUnlessApplicable,
   requirementsWithRebuild,
@@ -48,7 +49,7 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results, health, moved, durationMs },
-      isServing: results.every(({ writable }) => writable),
+      ...judgeService(plan.rebuild, results),
       text: listOf(forcedText(plan, forced), await admin.describeCopies()).join('\n'),
       tasks: listTasks(plan),
       restartFaults: listUrgentTasks(plan),

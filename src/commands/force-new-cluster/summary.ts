@@ -5,6 +5,7 @@ import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
 import { listHostAssumptions, listUninspected } from '../../engines/metastore/newCluster/problems.ts';
 import { summarizeHosts, summarizeMembers } from '../../engines/metastore/newCluster/text.ts';
 import type { PlanSummary } from '../../plans/effects.ts';
+import { toAssumed } from '../../plans/text.ts';
 import { summarizeRebuild } from '../rebuild-metastore/index.ts';
 import { REFILLED } from './draft.ts';
 import type { ForceNewClusterPlan } from './schema.ts';
@@ -28,6 +29,6 @@ export function summarizeNewCluster(plan: ForceNewClusterPlan): PlanSummary {
     plan.rebuild.servers.some(({ state }) => state !== 'answered') && brief.situation.at(-1),
   );
   // The operator cannot check the directories of the printed commands without the plan's steps.
-  const doubts = [...brief.doubts, ...listHostAssumptions(plan)];
+  const doubts = [...brief.doubts, ...listHostAssumptions(plan).map(toAssumed)];
   return { effects, brief: listUninspected(plan).length > 0 ? undefined : { situation, doubts } };
 }

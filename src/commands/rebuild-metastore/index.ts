@@ -7,7 +7,7 @@ export { planRebuild } from './native/plan.ts';
 export { exitOfRebuild, refuseUnlessApplicable } from './native/refusals.ts';
 export { requirementsWithRebuild } from './native/requirements.ts';
 export type { RebuildPlan } from './native/schema.ts';
-export { summarizeRebuild } from './native/summary.ts';
+export { judgeService, summarizeRebuild } from './native/summary.ts';
 export { rebuildLines, resultLines } from './native/text.ts';
 export { rebuildRegisters } from './restate/command.ts';
 export { planNewEtcd } from './restate/draft.ts';

@@ -90,7 +90,7 @@ export function draftReconfigure({ cluster, state, wish }: ReconfigurePlanInput)
   const system = quorumSystem(last.durability, last.nodeset);
   const held = new Set(responders);
   const sealable = isSealQuorum(system, held);
-  const wouldSettle = sealable ? [] : setsThatWouldSeal(system, held);
+  const wouldSettle = sealable || last.loss !== undefined ? [] : setsThatWouldSeal(system, held);
   const problems = listOf(
     !sealable &&
       last.loss === undefined &&

@@ -31,6 +31,7 @@ export const reconfigureKind: LogCommand<ReconfigurePlan, ReconfigureResult> = {
     return {
       results: { result },
       isServing: true,
+      logs: [plan.logId],
       text: reconfiguredText(plan, result),
       next: result.asWished ? undefined : 'run the same command again.',
       exit: result.asWished ? EXIT.done : EXIT.attention,
@@ -38,9 +39,9 @@ export const reconfigureKind: LogCommand<ReconfigurePlan, ReconfigureResult> = {
   },
 };
 
-/** Throws for refused plans whose loglets could all be sealed, and which therefore lack only servers. */
+/** Throws for refused plans whose loglets all have a known end, and which therefore lack only servers. */
 function refuseWithoutNodeset(plans: readonly ReconfigurePlan[]): void {
-  if (!plans.every(({ last }) => last.sealable)) return;
+  if (plans.some(({ last }) => last.wouldSettle.length > 0)) return;
   const hint =
     'Exclude fewer servers, or add one. To restart a server, you need not move the logs first: ' +
     'appends wait until it is back. See "Upgrade a LogServer" in docs/reference/upgrade.md.';
@@ -83,7 +84,7 @@ function reconfigureSummary({ decision, successor, last, problems }: Reconfigure
     const nodeset = successor.nodeset.toSorted((a, b) => byName(a.serverId, b.serverId));
     return `a new last loglet on ${placementText({ ...successor, nodeset })}.`;
   }
-  return last.sealable
+  return last.wouldSettle.length === 0
     ? `NOT CHANGED. ${problems.join(' ')}`
     : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;
 }

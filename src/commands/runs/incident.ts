@@ -7,12 +7,13 @@ import { ignoreDrError, usageError } from '../../core/errors.ts';
 import { testRestoreSchema } from '../../core/testRestore.ts';
 import { durationText, momentText } from '../../core/text.ts';
 import { combineEffects, effectsSchema } from '../../plans/effects.ts';
-import { decodeRunResult } from '../../plans/runResult.ts';
+import { decodeRunResult, runResultSchema } from '../../plans/runResult.ts';
 import { type RunSummary, runSummarySchema } from '../../runs/journal.ts';
 import { listUnfinished, type RunStore } from '../../runs/store.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../shared/app.ts';
 import { type AnyPlan, decodePlanFile, loadKind } from '../shared/savedPlans.ts';
+import { followService, isWithin, type Span, splitOutages } from './outages.ts';
 
 /** An incident is a series of runs on this machine, with less than this time between any two. */
 const PAUSE_MS = 2 * 3_600_000;
@@ -28,19 +29,14 @@ const incidentRunSchema = z.object({
   confirmation: z.enum(['typed', 'yes']).exactOptional(),
   consents: z.array(z.string()),
   /** A run that has not finished has the effects of its plan. */
-  effects: effectsSchema.exactOptional(),
+  ...runResultSchema.shape,
   restoredTo: z.number().exactOptional(),
-  isServing: z.boolean().exactOptional(),
-  tasks: z.array(z.string()),
 });
 type IncidentRun = Frozen<z.infer<typeof incidentRunSchema>>;
 
-const incidentSchema = z.object({
-  cluster: z.string(),
-  /** The runs of playbooks and of commands, oldest first. */
-  runs: z.array(incidentRunSchema),
+const outageSchema = z.object({
   startedAt: z.number(),
-  /** The end of the last recovery, which has seen the logs accept appends. `null` if no run saw that. */
+  /** When the recovered logs accepted appends. `null` if no run saw that. */
   backAt: z.number().nullable(),
   /** The time from the first run until `backAt`. */
   recoveryMs: z.number().nullable(),
@@ -48,6 +44,16 @@ const incidentSchema = z.object({
   restoredTo: z.number().nullable(),
   /** The effects of all finished runs. */
   effects: effectsSchema,
+});
+export type Outage = Frozen<z.infer<typeof outageSchema>>;
+
+const incidentSchema = z.object({
+  cluster: z.string(),
+  /** The runs of playbooks and of commands, oldest first. */
+  runs: z.array(incidentRunSchema),
+  /** The outage to which the chosen run belongs. */
+  ...outageSchema.shape,
+  otherOutages: z.array(outageSchema),
   open: z.array(z.string()),
 });
 export type Incident = Frozen<z.infer<typeof incidentSchema>>;
@@ -75,16 +81,8 @@ export async function readIncident(app: App, runId?: string, scope?: 'own runs')
   return summarizeIncident(
     config.cluster.name,
     await TaskPool.each(selected, READ_AT_ONCE, ({ read }) => read()),
+    anchor.runId,
   );
-}
-
-interface Span {
-  readonly startedAt: number;
-  readonly endedAt: number;
-}
-
-function isWithin({ startedAt }: Span, outer: Span): boolean {
-  return startedAt >= outer.startedAt && startedAt <= outer.endedAt;
 }
 
 /** `all` is sorted by the start. */
@@ -119,15 +117,15 @@ async function readRun(
   // A playbook has no plan of its own.
   const { plan } = (await ignoreDrError(() => decodePlanFile(summary.runId, planJson))) ?? {};
   const planned = plan && (await loadKind(plan)).summarize?.(plan);
-  const { effects = planned?.effects, isServing, tasks = [] } = decodeRunResult(resultJson) ?? {};
+  const { effects = planned?.effects, isServing, logs, tasks, remaining } = decodeRunResult(resultJson) ?? {};
   const { restoredTo } = planned ?? {};
   return {
     ...summary,
     endedAt,
     clusterId: head.cluster.id,
     consents: plan === undefined ? [] : consentFlags(listAccepted(plan)),
-    tasks,
-    ...omitUndefined({ by: head.by, confirmation: head.consent, effects, restoredTo, isServing }),
+    ...omitUndefined({ by: head.by, confirmation: head.consent, restoredTo }),
+    ...omitUndefined({ effects, isServing, logs, tasks, remaining }),
   };
 }
 
@@ -139,31 +137,47 @@ function listAccepted(plan: AnyPlan): ConsentFlag[] {
   return plan.kind === 'force-new-cluster' ? [...new Set([...own, ...listAccepted(plan.rebuild)])] : own;
 }
 
-export function summarizeIncident(cluster: string, runs: readonly IncidentRun[]): Incident {
+export function summarizeIncident(cluster: string, runs: readonly IncidentRun[], runId?: string): Incident {
+  const outages = splitOutages(runs);
+  const own = outages.find((one) => one.some((run) => run.runId === runId)) ?? outages.at(-1) ?? [];
   const done = runs.filter(({ state }) => state === 'done');
-  // A recovery that was needed again, or that left a log stopped, shows that the service was not back yet.
-  const lastSetback = runs.findLastIndex(
-    ({ state, effects, isServing }) =>
-      state !== 'refused' && (isServing === false || (effects?.logs.length ?? 0) > 0),
-  );
-  const backAt = runs.slice(Math.max(0, lastSetback)).find(({ isServing }) => isServing)?.endedAt ?? null;
-  const startedAt = runs[0]?.startedAt ?? 0;
+  const { remaining = [], endedAt = 0 } = findLastAssessed(done) ?? {};
   return {
     cluster,
     runs,
-    startedAt,
-    backAt,
-    recoveryMs: backAt === null ? null : backAt - startedAt,
-    restoredTo: done.findLast(({ restoredTo }) => restoredTo !== undefined)?.restoredTo ?? null,
-    effects: combineEffects(done.flatMap(({ effects }) => effects ?? [])),
+    ...summarizeOutage(own),
+    otherOutages: outages.filter((one) => one !== own).map(summarizeOutage),
     open: [
       ...listUnfinished(runs).map(
         ({ runId, command }) =>
           `Run ${runId} of \`${command}\` was not finished, and may have taken effect in part.`,
       ),
-      ...new Set(done.flatMap(({ tasks }) => tasks)),
+      ...new Set(done.flatMap(({ tasks = [] }) => tasks)),
+      ...remaining.map((one) => `At ${momentText(endedAt)}: ${one}`),
     ],
   };
+}
+
+function summarizeOutage(runs: readonly IncidentRun[]): Outage {
+  const done = runs.filter(({ state }) => state === 'done');
+  const { backAt } = followService(runs);
+  const startedAt = runs[0]?.startedAt ?? 0;
+  // A later assessment knows better which copies are still missing.
+  const assessedAt = findLastAssessed(done)?.endedAt ?? -Infinity;
+  const effects = done.flatMap(({ effects, endedAt }) =>
+    effects && endedAt <= assessedAt ? { ...effects, protection: [] } : (effects ?? []),
+  );
+  return {
+    startedAt,
+    backAt,
+    recoveryMs: backAt === null ? null : backAt - startedAt,
+    restoredTo: done.findLast(({ restoredTo }) => restoredTo !== undefined)?.restoredTo ?? null,
+    effects: combineEffects(effects),
+  };
+}
+
+function findLastAssessed(runs: readonly IncidentRun[]): IncidentRun | undefined {
+  return runs.toSorted((a, b) => a.endedAt - b.endedAt).findLast(({ remaining }) => remaining !== undefined);
 }
 
 /** Returns `undefined` if no run has seen the service return. */

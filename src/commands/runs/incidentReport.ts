@@ -7,7 +7,7 @@ import { durationText, momentText } from '../../core/text.ts';
 import { labelEffects } from '../../plans/effects.ts';
 import { openTestRestores } from '../../repository/checks/documents.ts';
 import type { App } from '../shared/app.ts';
-import { type Incident, type IncidentReport, readIncident } from './incident.ts';
+import { type Incident, type IncidentReport, type Outage, readIncident } from './incident.ts';
 
 /** `runs report [ID]`: prints the report of an incident for a ticket. */
 export const runsReportCommand: Command<App> = async (app, [runId]) => {
@@ -44,8 +44,8 @@ async function readTestRestore(app: App, { runs }: Incident): Promise<IncidentRe
 }
 
 export function incidentSections(incident: IncidentReport): string[] {
-  const { runs, effects, open } = incident;
-  const losses = labelEffects(effects).map(([label, all]) => `${label}: ${all.join(' ')}`);
+  const { runs, otherOutages, open } = incident;
+  const losses = describeLosses(incident);
   const rows = runs.map(
     ({ runId, command, startedAt, endedAt, state, by = 'not known', confirmation, consents }) => [
       momentText(startedAt),
@@ -59,6 +59,12 @@ export function incidentSections(incident: IncidentReport): string[] {
   return [
     section('Recovery', list([...describeTimes(incident), describeTest(incident.testRestore)])),
     section('Loss', losses.length > 0 ? list(losses) : 'No finished run states a loss.'),
+    ...otherOutages.map((other) =>
+      section(
+        `Another outage, ${momentText(other.startedAt)}`,
+        list([describeRecovery({ ...incident, ...other }), ...describeLosses(other)]),
+      ),
+    ),
     section('Timeline', table(['Began', 'Took', 'Run', 'State', 'By', 'Accepted risks'], rows)),
     section('Still open', list(open)),
   ];
@@ -66,16 +72,25 @@ export function incidentSections(incident: IncidentReport): string[] {
 
 const CONFIRMATIONS = { typed: "who typed the cluster's name", yes: 'with --yes' } as const;
 
-function describeTimes({ startedAt, backAt, recoveryMs, restoredTo, objectiveMs }: IncidentReport): string[] {
+function describeLosses({ effects }: Outage): string[] {
+  return labelEffects(effects).map(([label, all]) => `${label}: ${all.join(' ')}`);
+}
+
+function describeRecovery({ backAt, recoveryMs, objectiveMs }: IncidentReport): string {
+  if (backAt === null || recoveryMs === null)
+    return 'The recovery time is not known, because no run has seen the logs accept appends.';
   const objective =
-    objectiveMs === null || recoveryMs === null
+    objectiveMs === null
       ? ''
       : ` The objective of ${durationText(objectiveMs)} was ${recoveryMs <= objectiveMs ? 'met' : 'MISSED'}.`;
+  return `The recovered logs accepted appends at ${momentText(backAt)}, so the recovery took ${durationText(recoveryMs)}.${objective}`;
+}
+
+function describeTimes(incident: IncidentReport): string[] {
+  const { startedAt, backAt, restoredTo } = incident;
   return [
-    `The first run began at ${momentText(startedAt)}.`,
-    backAt === null || recoveryMs === null
-      ? 'The recovery time is not known, because no run has seen the logs accept appends.'
-      : `The logs accepted appends at ${momentText(backAt)}, so the recovery took ${durationText(recoveryMs)}.${objective}`,
+    `The first run of this outage began at ${momentText(startedAt)}.`,
+    describeRecovery(incident),
     restoredTo === null
       ? 'The time of the last work before the incident is not known.'
       : `The cluster was restored to ${momentText(restoredTo)}` +

@@ -20,9 +20,10 @@ import type { Effects, PlanSummary } from '../../plans/effects.ts';
 import { finishPlan, type PlanApp, refuseByDecision } from '../../plans/flow.ts';
 import { type Draft, hasWork } from '../../plans/plan.ts';
 import { forLog, listActions, type Procedure, runProcedure } from '../../plans/steps.ts';
-import { abridge, byLogs } from '../../plans/text.ts';
+import { abridge, byLogs, toAssumed } from '../../plans/text.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import { withMethods } from '../../system/ports.ts';
+import { gatherWarnings } from '../../system/warnings.ts';
 import type { Applying, NativePlanKind } from './planTarget.ts';
 import {
   type LogPlan,
@@ -216,8 +217,7 @@ export async function applySeveral<P extends LogPlan>(
   verb: LogCommand<P>,
   { cluster, plan, journal }: Applying<SeveralLogsPlan<P>>,
 ): Promise<SeveralLogsResult[]> {
-  const warnings: string[] = [];
-  const quiet = { ...cluster.reporter, warn: (message: string) => void warnings.push(message) };
+  const { reporter: quiet, flush } = gatherWarnings(cluster.reporter);
   const toDo = plan.logs.filter((part) => part.decision === 'apply');
   const stage = cluster.reporter.stage(`${plan.command}, ${plural(toDo.length, 'log')}`);
   const results = await TaskPool.each(
@@ -227,11 +227,7 @@ export async function applySeveral<P extends LogPlan>(
     (count) => stage.update(`${count} done`),
   );
   stage.done();
-  const [first] = warnings;
-  if (first !== undefined)
-    cluster.reporter.warn(
-      warnings.length === 1 ? first : `${first} And ${warnings.length - 1} more warnings.`,
-    );
+  flush();
   return results;
 }
 
@@ -269,7 +265,7 @@ export function summarizeLogPlans<P extends LogPlan>(
   ];
   // The summary and the effects say this once for all logs.
   const problems = whole.problems.filter((one) => !/^Loglet \w+ cannot be sealed, because some/.test(one));
-  const brief = { situation, problems, doubts: whole.assumptions };
+  const brief = { situation, problems, doubts: whole.assumptions.map(toAssumed) };
   return { effects: verb.describeEffects(wanted), brief: wanted.length > 0 ? brief : undefined };
 }
 
@@ -301,7 +297,10 @@ export function severalLogsKind<P extends LogPlan>(verb: LogCommand<P>): NativeP
       );
       return {
         results: { results },
-        ...(plan.command === 'reconfigure' && { isServing: isWhole }),
+        isServing: plan.command === 'reconfigure' && isWhole,
+        logs: [...plan.logs.filter(({ decision }) => decision !== 'nothing to do'), ...plan.unplanned].map(
+          ({ logId }) => logId,
+        ),
         text: severalDoneText(plan, results),
         next:
           sealed.length > 0

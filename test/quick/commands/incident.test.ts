@@ -35,26 +35,53 @@ test('an incident has the runs that follow each other within two hours', () => {
   expect(selectSeries(all, all[4])).toEqual(all.slice(4));
 });
 
-test('the service is back after the last recovery, not after a later reconfiguration or an earlier attempt', () => {
+function summarize(...runs: object[]) {
+  return summarizeIncident('orders', runs as never);
+}
+
+test('a recovery after the return of service is another outage, with its own time and loss', () => {
   const runs = [
-    run(0, { effects: LOSS, isServing: true }),
-    run(10, { effects: LOSS, isServing: true, restoredTo: -MINUTE }),
-    run(20, { effects: { logs: [] }, isServing: true }),
+    run(0, { effects: { logs: ['The first loss.'] }, isServing: true }),
+    run(10, { effects: LOSS, isServing: false }),
+    run(12, { effects: LOSS, isServing: true, restoredTo: -MINUTE }),
+    run(20, { effects: { logs: [] }, isServing: true, logs: ['1'] }),
   ];
-  expect(summarizeIncident('orders', runs as never)).toMatchObject({
-    recoveryMs: 11 * MINUTE,
+  expect(summarize(...runs)).toMatchObject({
+    recoveryMs: 3 * MINUTE,
     restoredTo: -MINUTE,
+    effects: LOSS,
+    otherOutages: [{ recoveryMs: MINUTE }],
   });
+  expect(render(runs)).toMatch(/Another outage[\s\S]*The first loss\./);
 });
 
-test.each([{ effects: LOSS, isServing: false }, { effects: LOSS }, { effects: LOSS, state: 'failed' }])(
-  'the recovery time is not known after a run with %j',
-  (last) => {
-    const text = render([run(0, { isServing: true }), run(5, last)], { objectiveMs: 60 * MINUTE });
-    expect(text).toContain('The recovery time is not known');
-    expect(text).not.toContain('objective');
-  },
-);
+test('the service is back when the last stopped log continues, and a later repair does not change that', () => {
+  const sealed = run(0, { effects: LOSS, isServing: false, logs: ['1', '2'] });
+  const [first, second] = ['1', '2'].map((log) => run(2 * Number(log), { isServing: true, logs: [log] }));
+  expect(summarize(sealed, first).recoveryMs).toBeNull();
+  expect(summarize(sealed, first, second, run(9, { effects: LOSS })).recoveryMs).toBe(5 * MINUTE);
+});
+
+test('a playbook decides whether the service is back, and what is still open', () => {
+  const inner = run(1, { effects: { ...LOSS, protection: ['Too few copies.'] }, isServing: true });
+  const playbook = (isServing: boolean) =>
+    run(0, { endedAt: 30 * MINUTE, isServing, remaining: ['BACKUP_MISSING: There is no backup.'] });
+  expect(summarize(playbook(true), inner)).toMatchObject({
+    recoveryMs: 2 * MINUTE,
+    effects: { protection: [] },
+    open: [expect.stringContaining('BACKUP_MISSING')],
+  });
+  expect(summarize(playbook(false), inner).recoveryMs).toBeNull();
+});
+
+test.each([
+  { effects: LOSS, isServing: false },
+  { effects: LOSS, state: 'failed' },
+])('the recovery time is not known after a run with %j', (last) => {
+  const text = render([run(0, { isServing: true, logs: ['1'] }), run(5, last)], { objectiveMs: 60 * MINUTE });
+  expect(text).toContain('The recovery time is not known');
+  expect(text).not.toContain('objective');
+});
 
 test.each([
   [5, 'was met'],

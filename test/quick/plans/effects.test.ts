@@ -15,18 +15,22 @@ const describe = (...logs: object[]) => describeRebuiltLogs(logs as never).join(
 
 test('claims that nothing is lost only if every log is proven', () => {
   expect(describe(whole)).toBe('Nothing is lost. This is proven.');
-  expect(describe(whole, unproven)).toBe('No loss is known. This is NOT PROVEN for log 2.');
+  expect(describe(whole, unproven)).toBe(
+    'No loss is known. This is NOT PROVEN for log 2, so entries may be lost.',
+  );
   expect(describe()).toBe('No log is rebuilt.');
 });
 
 test('lists the first losses, and counts the others', () => {
   expect(describe(whole, damaged)).toBe(
-    'Log 2 loses positions 5 to 9; log 2 may lose positions from 20 on. This is NOT PROVEN for log 2.',
+    'Log 2 loses positions 5 to 9; log 2 may lose positions from 20 on. This is NOT PROVEN for log 2, so more may be lost.',
   );
   const many = Array.from({ length: 100 }, (_, id) => ({ ...damaged, logId: `orders-${id}` }));
   const rows = effectsText({ logs: describeRebuiltLogs(many as never) });
   expect(rows.join(' ').replace(/\s+/g, ' ')).toContain(', and 197 more.');
   expect(rows.length).toBeLessThanOrEqual(8);
+  const open = many.map((log) => ({ ...log, loss: { lost: [], possiblyLost: [{ from: 0n }] } }));
+  expect(describe(...open, { ...open[0], logId: 'short', restorableTo: 9n })).toMatch(/^Log short may lose/);
 });
 
 test('repeats only the consents that the plan uses', () => {

@@ -30,8 +30,13 @@ async function backups(fingerprint: string | undefined, ...args: string[]) {
     stateDir: 'state',
   };
   await writeFile(join(dir, 'vlog-dr.yaml'), stringify(config));
-  const { code, stdout } = await runMain(['backups', ...args, '--config', join(dir, 'vlog-dr.yaml')]);
-  return { code, stdout, json: args.includes('--json') ? validated(`backups-${args[0]}`, stdout) : {} };
+  const { code, stdout, stderr } = await runMain(['backups', ...args, '--config', join(dir, 'vlog-dr.yaml')]);
+  return {
+    code,
+    stdout,
+    stderr,
+    json: args.includes('--json') ? validated(`backups-${args[0]}`, stdout) : {},
+  };
 }
 
 test.each(['8', undefined])(
@@ -51,7 +56,7 @@ test.each(['8', undefined])(
 );
 
 test('a configuration from before the restore shows the new branch, and does not prune it', async () => {
-  expect((await backups('7', 'list')).stdout).toContain('set `cluster.fingerprint` to 8');
+  expect((await backups('7', 'list')).stderr).toMatch(/backups of cluster 8.*`cluster.fingerprint` to "8"/s);
   expect((await backups('7', 'prune', '--keep', '1', '--json')).json).toMatchObject({
     restate: { branches: [{ state: 'current' }, { state: 'separate', deleted: [] }] },
   });

@@ -37,12 +37,29 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expect(guided.exit).toBe(0);
   });
 
-  test('of a lost LogServer', async () => {
-    const sandbox = await start('--logs', '3');
+  test.each([3, 100])('of a lost LogServer with %i logs', async (logs) => {
+    const sandbox = await start('--logs', String(logs));
     await sandbox.must(0, 'sandbox', 'kill', (await listLastNodeset(sandbox))[0]);
     const guided = await runGuide(sandbox);
     expectShort(guided);
     expect(guided.deciding[0]).toContain('Plan: reconfigure');
+  });
+
+  test('of many sealed logs name the loss that stays after the backed-up entries are restored', async () => {
+    const sandbox = await start('--logs', '100', '--servers', '3', '--durability', 'majority');
+    await sandbox.must(0, 'sandbox', 'kill', 's3');
+    await sandbox.must(0, 'sandbox', 'load', '--log', '57', '--entries', '10');
+    await sandbox.run(['backup']);
+    await sandbox.must(0, 'sandbox', 'load', '--log', '57', '--entries', '5');
+    await sandbox.must(0, 'sandbox', 'wipe', 's1', 's2');
+    await sandbox.must(0, 'sandbox', 'start', 's1', 's2', 's3');
+    const sealed = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+    expect(sealed.questions, sealed.transcript).toBeLessThan(10);
+    expect(sealed.last).toMatch(/Your logs Log 57 (loses|may lose)/);
+    const restored = await runGuide(sandbox);
+    expect(restored.last).toMatch(/Your logs .* log 57 .* stay lost\./);
+    const { recoveryMs, effects } = await sandbox.json(0, 'runs', 'report');
+    expect([recoveryMs > 0, effects.logs.at(-1)]).toEqual([true, expect.stringContaining('stay lost')]);
   });
 
   test('of a forced seal name the positions that may be lost, and so does the report', async () => {

@@ -46,6 +46,7 @@ import { checkStep, completePlan, forLog, type Procedure, runProcedure } from '.
 import { isResumed } from '../../../runs/journal.ts';
 import { type Step, StepResult, type Steps, stepResult } from '../../../runs/step.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
+import { gatherWarnings } from '../../../system/warnings.ts';
 import type { Applying } from '../../shared/planTarget.ts';
 import { draftRebuild, fingerprintOf, type PlanInput } from './draft.ts';
 import { assertServersLost } from './lostServers.ts';
@@ -188,9 +189,11 @@ async function restoreEach(
 ): Promise<LogResult[]> {
   const stage = input.cluster.reporter.stage(`rebuilding ${logsText(logs.map(({ logId }) => logId))}`);
   const failures: unknown[] = [];
+  const { reporter, flush } = gatherWarnings(input.cluster.reporter);
+  const quiet = { ...input, cluster: { ...input.cluster, reporter } };
   const restore = async (log: LogPlan): Promise<LogResult> => {
     try {
-      return await runProcedure(logSteps(log, otherSides.get(log.logId)), input);
+      return await runProcedure(logSteps(log, otherSides.get(log.logId)), quiet);
     } catch (error) {
       await assertCanContinue(input.into, log, error);
       failures.push(error);
@@ -209,6 +212,8 @@ async function restoreEach(
   } catch (error) {
     stage.failed('stopped');
     throw error;
+  } finally {
+    flush();
   }
 }
 

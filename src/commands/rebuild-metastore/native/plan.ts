@@ -9,7 +9,7 @@ import { draftRebuild } from './draft.ts';
 import { exitOfRebuild, refuseUnlessApplicable } from './refusals.ts';
 import { rebuildRequirements } from './requirements.ts';
 import type { RebuildPlan } from './schema.ts';
-import { summarizeRebuild } from './summary.ts';
+import { judgeService, summarizeRebuild } from './summary.ts';
 import { nextAfterRebuild, rebuildText, restoredText } from './text.ts';
 
 export const planRebuild = planner(draftRebuild, rebuildSteps);
@@ -30,7 +30,7 @@ export const rebuildKind: NativePlanKind<RebuildPlan> = {
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
     return {
       results: { results },
-      isServing: results.length > 0 && results.every(({ writable }) => writable),
+      ...(results.length > 0 && judgeService(plan, results)),
       text: restoredText(plan, results),
       next: nextAfterRebuild(plan),
       exit: isWhole ? exitOfRebuild(plan) : EXIT.attention,

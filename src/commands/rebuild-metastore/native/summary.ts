@@ -1,6 +1,8 @@
+import type { LogResult } from '../../../core/native/reconstruct/rebuild.ts';
 import { settleText } from '../../../core/native/reconstruct/text.ts';
 import { listOf, logsText } from '../../../core/text.ts';
 import { describeRebuiltLogs, type PlanSummary } from '../../../plans/effects.ts';
+import type { Service } from '../../../plans/runResult.ts';
 import { abridge, byLogs, listDoubts } from '../../../plans/text.ts';
 import type { RebuildPlan } from './schema.ts';
 import { serversText } from './text.ts';
@@ -11,11 +13,13 @@ export function summarizeRebuild(plan: RebuildPlan): PlanSummary {
     .filter(({ segments }) => segments.some((one) => one.underReplicated && one.state !== 'lost'))
     .map(({ logId }) => logId);
   const missing = missingLogs.map(({ logId }) => logId);
+  const stopped = listWithoutServers(plan);
   const effects = {
     logs: listOf(
       ...describeRebuiltLogs(logs),
       missing.length > 0 && `No reachable server has the entries of ${logsText(missing)}.`,
       unlistedLogsMayBeOn !== undefined && 'A log that the plan does not list may be missing.',
+      stopped.length > 0 && `Too few servers are left for appends to ${logsText(stopped)}.`,
     ),
     protection: listOf(thin.length > 0 && `Parts of ${logsText(thin)} have too few copies until a repair.`),
   };
@@ -30,6 +34,23 @@ export function summarizeRebuild(plan: RebuildPlan): PlanSummary {
   );
   const doubts = [...abridge(byLogs(unproven), false), ...listDoubts(plan.assumptions, STANDING)];
   return { effects, brief: isUsual(plan) ? { situation, doubts } : undefined };
+}
+
+/** The logs that need a new loglet, for which no rule can be met. */
+function listWithoutServers({ logs, servers }: RebuildPlan): string[] {
+  const { length } = servers.filter(({ state }) => state === 'answered' || state === 'not admitted');
+  return logs
+    .filter(({ lastSegment, decision }) => lastSegment !== 'active' && decision !== 'left out')
+    .filter(({ chain }) => chain?.nextRules.every(({ minNodesetSize }) => length < minNodesetSize))
+    .map(({ logId }) => logId);
+}
+
+export function judgeService({ logs }: RebuildPlan, results: readonly LogResult[]): Service {
+  const stopped = [
+    ...logs.filter(({ decision }) => decision === 'left out'),
+    ...results.filter(({ writable }) => !writable),
+  ].map(({ logId }) => logId);
+  return stopped.length === 0 ? { isServing: true } : { isServing: false, logs: stopped };
 }
 
 const STANDING = [

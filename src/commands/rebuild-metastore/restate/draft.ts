@@ -2,6 +2,7 @@ import { sha256 } from '../../../core/canonical.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { hasConsent, planConsents, type Risk } from '../../../core/consent.ts';
 import { listVersions, type RegisterSet } from '../../../core/registerSet.ts';
+import { PARTITIONS_DIVERGE } from '../../../core/restate/application/applicationText.ts';
 import { PRODUCERS_WOULD_SKIP } from '../../../core/restate/application/producers.ts';
 import { logletName } from '../../../core/restate/logs/loglets.ts';
 import { findHeldLogs } from '../../../core/restate/nodes/inspection.ts';
@@ -259,12 +260,7 @@ function findProblems(
         'that: a node that cannot reach one of its etcd addresses exits and loses its cached metadata.',
     // One sentence stands for the pending problems of all logs.
     ...new Set(found.flatMap(({ message, isPending }) => (isPending && calculatedEnds ? [] : message))),
-    rebuilt.logs.some(({ application }) => application !== undefined) &&
-      'The partitions roll back to different points in time. A call between two of them may have taken ' +
-        'effect on one side only. An invocation that rolls back to an earlier step repeats its later ' +
-        'calls and side effects, and waits again for promises and awakeables that were already resolved. ' +
-        'If it gets the result of a call that it has not repeated yet, Restate stops its partition permanently. ' +
-        'Reconcile the affected keys afterwards.',
+    rebuilt.logs.some(({ application }) => application !== undefined) && PARTITIONS_DIVERGE,
     ...damaged,
   );
 }

@@ -249,7 +249,9 @@ function copyStep(
     const stage = input.cluster.reporter.stage(name);
     try {
       const result = await copy(input, (detail) => stage.update(detail));
-      stage.done(`${result.added} added, ${result.healed} healed`);
+      // The result has the totals, and a line for each copy would push it off the screen.
+      if (stage.dismiss) stage.dismiss();
+      else stage.done(`${result.added} added, ${result.healed} healed`);
       return result;
     } catch (error) {
       stage.failed(messageOf(error));

@@ -3,6 +3,7 @@ import { hasConsent, missingFlags } from '../../../core/consent.ts';
 import { EXIT } from '../../../core/errorCatalogue.ts';
 import { refusal } from '../../../core/errors.ts';
 import { adviseReaching } from '../../../core/native/knownServers.ts';
+import { joined } from '../../../core/native/reconstruct/segments.ts';
 import type { SealStep } from '../../../core/native/seal.ts';
 import { anyOfText, listOf, logsText } from '../../../core/text.ts';
 import { assertNotAlive, checkPromptly } from '../../../engines/native/observe/liveness.ts';
@@ -46,6 +47,7 @@ export const sealKind: LogCommand<SealPlan, SealStep> = {
     const { whole: sealedOn, ...rest } = result;
     return {
       results: { result: { logId: plan.logId, logletId: plan.logletId, sealedOn, ...rest } },
+      ...(plan.place === 'last' && { isServing: false, logs: [plan.logId] }),
       text: sealedText(plan, result),
       next:
         plan.place === 'last'
@@ -61,7 +63,8 @@ function describeEffects(plans: readonly SealPlan[]): Effects {
     .filter(({ needs }) => hasConsent(needs, 'accept-loss'))
     .map(({ logId, gaps = [], tail }) => ({
       logId,
-      loss: { lost: [], possiblyLost: [...gaps, { from: tail }] },
+      loss: { lost: [], possiblyLost: joined([...gaps, { from: tail }]) },
+      restorableTo: gaps.at(-1)?.to,
     }));
   const thin = plans.filter(({ members }) => members.some(({ localTail }) => localTail === undefined));
   return {

@@ -37,6 +37,7 @@ export const endLogKind: RestatePlanKind<EndLogPlan> = {
     return {
       results: { result },
       isServing: result.writable,
+      logs: [plan.logId],
       text: endedText(plan, result),
       exit: isDone ? EXIT.done : EXIT.attention,
     };

@@ -165,8 +165,8 @@ export const LOG_FINDINGS = {
   LOG_STUCK_SEALED: {
     severity: 'critical',
     engines: ['native', 'restate'],
-    meaning: 'The last loglet is sealed and has no successor. No entry is lost.',
-    summary: 'A reconfiguration was interrupted: the log is sealed and has no successor.',
+    meaning: 'The last loglet is sealed and has no successor. Continuing the log gives up no entry.',
+    summary: 'A log is sealed, and waits for a reconfiguration.',
     onRestate: {
       summary: 'A log is sealed and has no successor.',
       doNot: 'Do not restart nodes because of this.',
@@ -174,7 +174,7 @@ export const LOG_FINDINGS = {
     playbook: 'log-stuck',
     next: reconfigureLog,
     many: ({ logs }) =>
-      `${capital(logs)} take no appends, because a reconfiguration was interrupted. No entries are lost.`,
+      `${capital(logs)} are sealed, and take no appends until they are reconfigured, which gives up no entry.`,
   },
   LOG_NOT_ACTIVATED: {
     severity: 'critical',

@@ -141,3 +141,10 @@ export function needsAttention(result: ApplicationResult): boolean {
     !areAccepted || stuckInvocations.length + forgottenCalls.length > 0 || invocationsUnchecked !== undefined
   );
 }
+
+export const PARTITIONS_DIVERGE =
+  'The partitions roll back to different points in time. A call between two of them may have taken ' +
+  'effect on one side only. An invocation that rolls back to an earlier step repeats its later ' +
+  'calls and side effects, and waits again for promises and awakeables that were already resolved. ' +
+  'If it gets the result of a call that it has not repeated yet, Restate stops its partition permanently. ' +
+  'Reconcile the affected keys afterwards.';

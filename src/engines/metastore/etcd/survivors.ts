@@ -304,7 +304,7 @@ async function assertNotOpen(path: string): Promise<void> {
   ]);
   if (!locks.split('\n').some((line) => line.includes(`:${ino} `) && line.includes('WRITE'))) return;
   throw new DrError('E_STORE_LOCKED', {
-    message: `An etcd process is running on ${path}, so a copy would be inconsistent. Nothing was done.`,
+    message: `An etcd process is running on ${path}, so a copy would be inconsistent.`,
     hint:
       'A member that responds is read through its address. ' +
       'If a member does not respond because it is waiting for a majority, stop it first.',

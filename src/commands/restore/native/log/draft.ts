@@ -171,14 +171,16 @@ function describeNotFinal(logId: LogId, index: number, segments: readonly Restor
   );
 }
 
+export const STAYS_LOST = 'were given up earlier, and stay lost.';
+
 /** The log has continued at these positions, so no backup could show what followed them. */
 function describeAcceptedLosses(
-  { segments, trimPoint }: Chain,
+  { logId, segments, trimPoint }: Chain,
   helped: readonly RestoredSegment[],
 ): string[] {
   return segments.flatMap(({ index, end, loss }) =>
     loss !== undefined && loss.from === end && end > trimPoint && helped.some((one) => one.index === index)
-      ? `Any entries that segment ${index} had from position ${end} on were given up earlier, and stay lost.`
+      ? `Any entries that segment ${index} of log ${logId} had from position ${end} on ${STAYS_LOST}`
       : [],
   );
 }

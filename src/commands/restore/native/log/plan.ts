@@ -47,6 +47,7 @@ import {
   isHelped,
   listLeft,
   type RestorePlan,
+  STAYS_LOST,
   toRestoreAs,
 } from './draft.ts';
 import { findRemainingLoss, listOutOfReach, readWholeLog } from './remainingLoss.ts';
@@ -54,17 +55,7 @@ import { findRemainingLoss, listOutOfReach, readWholeLog } from './remainingLoss
 const planRestore = planner(draftRestore, restoreSteps);
 
 export const restoreKind: NativePlanKind<RestorePlan> = {
-  summarize: (plan) => {
-    const { segments, unrestored = [] } = plan;
-    const left = [...segments.flatMap((one) => one.left), ...unrestored.flatMap((one) => one.missing)];
-    const last = segments.find(({ place }) => place === 'last');
-    const logs = listOf(
-      describeVerdict(plan),
-      left.length > 0 && `Positions ${shortRanges(left)} are not restored.`,
-      last !== undefined && `Entries from position ${last.end} on may be missing.`,
-    );
-    return { effects: { logs } };
-  },
+  summarize: (plan) => ({ effects: { logs: describeEffects(plan) } }),
   steps: restoreSteps,
   text: restoreText,
   wayWithoutLoss: adviseRestoreAs,
@@ -91,6 +82,7 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
     const isWhole = plan.verdict === 'whole' && remaining === undefined && repositoryInFile === undefined;
     const unreadable = remaining?.problems ?? plan.unreadable ?? [];
     return {
+      ...(done.extended && { isServing: true, logs: [plan.logId] }),
       results: {
         result: { logId: plan.logId, ...done, restored, lost, ...(unreadable.length > 0 && { unreadable }) },
       },
@@ -113,6 +105,22 @@ export const restoreKind: NativePlanKind<RestorePlan> = {
     };
   },
 };
+
+function describeEffects(plan: RestorePlan): string[] {
+  const { logId, segments, unrestored = [], problems } = plan;
+  const held = joined(segments.flatMap((one) => one.held));
+  const left = [...segments.flatMap((one) => one.left), ...unrestored.flatMap((one) => one.missing)];
+  const last = segments.find(({ place }) => place === 'last');
+  return listOf(
+    (plan.verdict !== 'whole' || isBlocked(plan)) && describeVerdict(plan),
+    held.length > 0 &&
+      !isBlocked(plan) &&
+      `Positions ${shortRanges(held)} of log ${logId} return from the repository.`,
+    left.length > 0 && `Positions ${shortRanges(left)} of log ${logId} are not restored.`,
+    last !== undefined && `Entries of log ${logId} from position ${last.end} on may be missing.`,
+    ...problems.filter((one) => one.endsWith(STAYS_LOST)),
+  );
+}
 
 /** Whether no consent would let the plan be applied. */
 function isBlocked({ decision, needs }: RestorePlan): boolean {

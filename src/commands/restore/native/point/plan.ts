@@ -8,6 +8,7 @@ import type { OpenCut } from '../../../../engines/native/restore/openCut.ts';
 import { listNarrowLogs } from '../../../../engines/native/restore/placeRestored.ts';
 import { ReturningMetaStore } from '../../../../engines/native/restore/returningMetaStore.ts';
 import { readRestoreState } from '../../../../log/restoreState.ts';
+import type { Effects } from '../../../../plans/effects.ts';
 import { refuseByDecision } from '../../../../plans/flow.ts';
 import { planner } from '../../../../plans/steps.ts';
 import { withSharedBatches } from '../../../../repository/native/moments/batchedEntries.ts';
@@ -37,7 +38,7 @@ export const createRestorePointKind = (
 ): NativePlanKind<RestorePointPlan> => ({
   summarize: (plan) => ({
     effects: {
-      logs: describeLogs(plan),
+      ...describeLosses(plan),
       protection: listOf(roleText(plan), plan.appendFirst && orderText(plan)[0]),
     },
     restoredTo: plan.point.at,
@@ -64,7 +65,7 @@ export const createRestorePointKind = (
     if (uncopied.length > 0)
       return {
         results: { restored, uncopied },
-        effects: { logs: [...describeLogs(plan), 'The history is not completely restored.'] },
+        effects: describeLosses(plan, 'The history is not completely restored.'),
         isServing: true,
         text: listOf(
           `WARN: ${plan.cluster.name} accepts appends, but its history is not completely restored.`,
@@ -88,7 +89,7 @@ export const createRestorePointKind = (
     return {
       results: { restored },
       effects: {
-        logs: describeLogs(plan),
+        ...describeLosses(plan),
         protection: listOf(
           narrow.length > 0 && `The entries of ${logsText(narrow)} have too few copies until a repair.`,
         ),
@@ -113,14 +114,23 @@ export const createRestorePointKind = (
   },
 });
 
-function describeLogs(plan: RestorePointPlan): string[] {
-  return [
-    `Every log returns to its state of ${formatTime(plan.point.at)}, and loses its later entries.`,
-    ...listOf(timingText(plan), unheardText(plan)),
-    ...incompleteText(plan),
-    ...lossText(plan),
-    ...leftBehindText(plan),
-  ];
+function describeLosses(plan: RestorePointPlan, ...more: readonly string[]): Effects {
+  const { point, createdLater, replaces } = plan;
+  return {
+    logs: listOf(
+      `Every log returns to its state of ${formatTime(point.at)}, and loses its later entries.`,
+      createdLater.length > 0 && `The restored cluster lacks ${logsText(createdLater)}, which began later.`,
+      timingText(plan),
+      unheardText(plan),
+      ...incompleteText(plan),
+      ...lossText(plan),
+      ...leftBehindText(plan),
+      ...more,
+    ),
+    applications: listOf(
+      replaces.length > 0 && 'Any keys that they had in the lost MetaStore are not restored.',
+    ),
+  };
 }
 
 export const restorePointKind: NativePlanKind<RestorePointPlan> = createRestorePointKind(new Map());

@@ -3,6 +3,7 @@ import { SIGNING_KEY_ASSUMPTION } from '../../../../core/restate/application/app
 import { describeProducers, describeSourceEffects } from '../../../../core/restate/application/producers.ts';
 import { describePlannedPause } from '../../../../core/restate/application/subscriptions.ts';
 import { capital, listOf, momentText, plural } from '../../../../core/text.ts';
+import { HAS_LATER_WORK } from '../../../../engines/restate/moments/select.ts';
 import { describeRollback, type Effects, type PlanSummary } from '../../../../plans/effects.ts';
 import { describeReplacement, listDoubts } from '../../../../plans/text.ts';
 import { FEWER_COPIES, type RestoreClusterPlan } from './draft.ts';
@@ -35,9 +36,13 @@ export function summarizeRestore(plan: RestoreClusterPlan): PlanSummary {
 }
 
 export function describeEffects(plan: RestoreClusterPlan): Effects {
+  const later = plan.problems.filter((one) => one.startsWith(HAS_LATER_WORK));
+  const moment = momentText(plan.at);
+  const loss = later.length > 0 ? `The work after ${moment} may be lost.` : describeRollback(plan.at);
   return {
     logs: [
-      plan.copy ? `The copy lacks the work after ${momentText(plan.at)}.` : describeRollback(plan.at),
+      plan.copy ? `The copy lacks the work after ${moment}.` : loss,
+      ...later,
       `The cut is ${plan.verdict === 'proven' ? 'proven' : 'NOT PROVEN'} to be consistent.`,
       ...(plan.unread ?? []),
     ],

@@ -81,7 +81,7 @@ function inTheWay(
         code: 'LOG_STUCK_SEALED',
         message:
           `The last loglet of log ${logId} is sealed and has no successor: ` +
-          'the log takes no appends until a reconfiguration is finished. No entries are lost.',
+          'the log takes no appends until it is reconfigured, which gives up no entry.',
       };
     case 'nothing: members missing': {
       const outlook = canGoOn

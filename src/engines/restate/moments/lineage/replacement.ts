@@ -55,7 +55,12 @@ export async function findCurrent(connection: RestateConnection): Promise<Restat
 /** The same, for a command that only reads the backups. It says whose backups those are. */
 export async function followReplacements(connection: RestateConnection): Promise<RestateConnection> {
   const lineage = await readLineage(connection);
-  return lineage === undefined ? connection : await follow(connection, lineage);
+  const followed = lineage === undefined ? connection : await follow(connection, lineage);
+  if (followed !== connection)
+    connection.reporter.warn(
+      `Unless that restore was a rehearsal, set \`cluster.fingerprint\` to "${followed.fingerprint}".`,
+    );
+  return followed;
 }
 
 async function follow(connection: RestateConnection, lineage: Lineage): Promise<RestateConnection> {
