@@ -183,6 +183,6 @@ steps:
 afterwards:
   - Never start a lost node with its old directory. Give its replacement an empty one, and then run `vlog-dr repair --apply`.
   - Start `vlog-dr backup --follow`. After a restore, set `cluster.fingerprint` in the configurations on your other machines.
-  - Tell callers which work may be lost. They can repeat a call with an idempotency key, but must first check any other.
+  - Inform callers that some of their work may be lost. They can repeat a call with an idempotency key, but must first check any other.
   - If the result lists producers, rewind each to its offset before you start it again.
   - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.

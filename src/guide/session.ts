@@ -122,7 +122,7 @@ export async function walkJournaled(
   }
 }
 
-/** What the report of the incident needs to know about the end of a playbook. */
+/** The state at the end of a playbook, for the report of its incident. */
 async function summarizeEnd({ runner, playbook, options }: Session, { events }: Ended): Promise<RunResult> {
   const assessment = await runner.observe();
   const findings = listRemaining(assessment.findings);

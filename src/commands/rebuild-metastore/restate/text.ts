@@ -2,6 +2,7 @@ import { chainPicture, type Picture } from '../../../cli/picture/picture.ts';
 import { pictureText } from '../../../cli/picture/text.ts';
 import { grouped } from '../../../core/compare.ts';
 import { hasConsent } from '../../../core/consent.ts';
+import type { Verdict } from '../../../core/evidence.ts';
 import { describeApplication, describeLoss } from '../../../core/restate/application/applicationText.ts';
 import { describeIgnored, describeRecovered } from '../../../core/restate/application/recoveredServices.ts';
 import type { StoreKind } from '../../../core/restate/evidence.ts';
@@ -51,7 +52,7 @@ function evidenceText(plan: RegistersPlan): string[] {
     ...etcdText(plan),
     ...nodesText(plan),
     ...plan.registers.map(registerText),
-    ...plan.logs.flatMap((log) => ['', ...logText(log, true)]),
+    ...plan.logs.flatMap((log) => ['', ...logText(plan, log, true)]),
   ];
 }
 
@@ -88,8 +89,7 @@ export function verdictText(plan: RegistersPlan): string {
   return unknowns.some(({ mayBeMissing }) => mayBeMissing) ? `logs ${word}, SERVICES MAY BE MISSING` : word;
 }
 
-function nameVerdict(plan: RegistersPlan): string {
-  const { verdict } = plan;
+function nameVerdict(plan: RegistersPlan, verdict: Verdict = plan.verdict): string {
   return verdict === 'proven' && mayLackNodes(plan) ? 'PROVEN IF NO NODE IS MISSING' : verdict.toUpperCase();
 }
 
@@ -153,13 +153,16 @@ function plainTogether(plan: RegistersPlan): string[] {
   const plain = logs.filter(isPlain).map((log) => ({
     logId: log.logId,
     text: listOf(
-      `${isPending(log) ? PENDING : log.verdict.toUpperCase()}; the last segment is ${log.lastSegment}`,
+      `${isPending(log) ? PENDING : nameVerdict(plan, log.verdict)}; the last segment is ${log.lastSegment}`,
       log.completed > 0 && 'segments that are missing from every register were found on the log-servers',
       log.loss.possiblyLost.length > 0 &&
         'records stored at the end are kept, although they may never have been acknowledged',
     ).join('; '),
   }));
-  return [...byLogs(plain), ...logs.filter((log) => !isPlain(log)).flatMap((log) => logText(log, false))];
+  return [
+    ...byLogs(plain),
+    ...logs.filter((log) => !isPlain(log)).flatMap((log) => logText(plan, log, false)),
+  ];
 }
 
 function registerText(register: PlannedRegister): string {
@@ -171,10 +174,10 @@ function versionText({ version, from, action, before }: RegistersPlan['registers
   return action === 'keep' ? `version ${version} is correct` : `version ${version} from ${from} (${was})`;
 }
 
-function logText(log: RestateLogPlan, isVerbose: boolean): string[] {
+function logText(plan: RegistersPlan, log: RestateLogPlan, isVerbose: boolean): string[] {
   const completed = log.completed > 0 ? `, ${log.completed} of them found on the log-servers` : '';
   return listOf(
-    `Log ${log.logId}: ${log.verdict.toUpperCase()}, ${plural(log.segments.length, 'segment')}${completed}; ` +
+    `Log ${log.logId}: ${nameVerdict(plan, log.verdict)}, ${plural(log.segments.length, 'segment')}${completed}; ` +
       `the last one is ${log.lastSegment}`,
     ...(isVerbose ? [...pictureText(logPicture(log)), ...log.segments.map(segmentText)] : []),
     ...log.dropped.map(({ logletId, because }) => `  ${logletId} is left out: ${because}`),
