@@ -51,7 +51,7 @@ test.each([
     const finished = await cli.run(how === 'a resumed run' ? ['runs', 'resume', runId, '--yes'] : rebuild);
     expect(finished.stdout, finished.stderr).not.toContain('ACCEPTS NO RECORDS');
     expect(finished.code, finished.stdout + finished.stderr).toBe(3);
-    expect(finished.stdout).toContain('Verdict on the logs: PROVEN.');
+    expect(finished.stdout).toContain('Verdict on the logs: PROVEN IF NO NODE IS MISSING.');
     expectContinued(await sandbox.chains(), truth);
     await sandbox.check();
   },

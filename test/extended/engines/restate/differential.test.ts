@@ -157,7 +157,7 @@ describeWith('s3', 'the admin API describes the application as before', () => {
       async run() {
         const truth = await readChains(site.cluster);
         await loseMetadata(site);
-        await site.cli.must(3, 'rebuild-metastore', '--accept-unproven', 'all', ...APPLY);
+        await site.cli.must(3, 'rebuild-metastore', '--accept-unproven', 'all', 'cluster', ...APPLY);
         expectContinued(await readChains(site.cluster), truth);
       },
     });

@@ -103,7 +103,7 @@ test('a playbook that is repeatedly killed with -9 and resumed ends as if it had
   await loseStore();
   const id = 'restate-awaiting-provisioning';
   // Whether the ends are proven depends on which tails the log-servers knew when they died.
-  const accepted = sandbox.state.logs.map((log) => [
+  const accepted = [...sandbox.state.logs, 'cluster'].map((log) => [
     `rebuild.accept-unproven.${log}`,
     `accept-unproven ${log}`,
   ]);

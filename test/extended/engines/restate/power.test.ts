@@ -20,7 +20,7 @@ const RECOVERIES: readonly Recovery[] = [
   },
   {
     name: 'rebuild-metastore',
-    command: 'rebuild-metastore --from-loglets --accept-unproven all --apply --yes',
+    command: 'rebuild-metastore --from-loglets --accept-unproven all cluster --apply --yes',
     codes: [0, 3],
     keepsChains: true,
     cause: async (sandbox, grid) => {

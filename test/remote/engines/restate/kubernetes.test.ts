@@ -35,6 +35,7 @@ const REBUILD = [
   '--old-metastore-destroyed',
   '--accept-unproven',
   'all',
+  'cluster',
   '--apply',
   '--yes',
   '--json',

@@ -20,6 +20,7 @@ const REBUILD = [
   '--old-metastore-destroyed',
   '--accept-unproven',
   'all',
+  'cluster',
   '--json',
 ];
 

@@ -70,7 +70,9 @@ test('nodes that all restart at new addresses are recognized, and a rebuild lets
   expect(logServers.map(({ id, state }) => [id, state])).toEqual(names.map((name) => [name, 'waiting']));
   expect(findings[0]).toMatchObject({ code: 'NODES_MOVED', servers: names });
 
-  const rebuilt = await cli.json<{ results: object[] }>(3, 'rebuild-metastore', '--apply', '--yes');
+  // A node may have sealed a log while the others were killed.
+  const rebuild = ['rebuild-metastore', '--accept-unproven', 'cluster', '--apply', '--yes'];
+  const rebuilt = await cli.json<{ results: object[] }>(3, ...rebuild);
   expect(rebuilt).toMatchObject({ missing: [], results: [{ writable: true }, { writable: true }] });
   // The first client knows only the old addresses.
   const moved = await RestateSandbox.open(cli);
