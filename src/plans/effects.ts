@@ -97,14 +97,18 @@ interface JudgedLog {
 const MOST_LISTED = 3;
 
 /** A log that is left out stays as it is, so its verdict and its loss are not part of the decision. */
-export function describeRebuiltLogs(logs: readonly JudgedLog[]): string[] {
+export function describeRebuiltLogs(logs: readonly JudgedLog[], mayLackLogs = false): string[] {
   const rebuilt = logs.filter(({ decision }) => decision !== 'left out');
   const leftOut = logs.filter(({ decision }) => decision === 'left out').map(({ logId }) => logId);
   const unproven = rebuilt.filter(({ verdict }) => verdict !== 'proven').map(({ logId }) => logId);
   const loss = describeLostPositions(rebuilt);
+  const kept =
+    mayLackLogs || leftOut.length > 0
+      ? `Nothing is lost in ${logsText(rebuilt.map(({ logId }) => logId))}. This is proven.`
+      : NOTHING_LOST;
   const outcome =
     unproven.length === 0
-      ? [loss === undefined ? NOTHING_LOST : `${loss} The rest is proven.`]
+      ? [loss === undefined ? kept : `${loss} The rest is proven.`]
       : [loss ?? 'No loss is known.', describeUnproven(unproven, loss !== undefined)];
   return listOf(
     ...(rebuilt.length === 0 ? ['No log is rebuilt.'] : outcome),

@@ -43,7 +43,7 @@ test('repeats only the consents that the plan uses', () => {
 
 test('does not count the loss of a log that is left out', () => {
   expect(describe(whole, { ...damaged, decision: 'left out' })).toBe(
-    'Nothing is lost. This is proven. The plan leaves out log 2.',
+    'Nothing is lost in log 1. This is proven. The plan leaves out log 2.',
   );
 });
 

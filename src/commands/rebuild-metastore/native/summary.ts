@@ -16,9 +16,9 @@ export function summarizeRebuild(plan: RebuildPlan): PlanSummary {
   const stopped = listWithoutServers(plan);
   const effects = {
     logs: listOf(
-      ...describeRebuiltLogs(logs),
+      ...describeRebuiltLogs(logs, missing.length > 0 || unlistedLogsMayBeOn !== undefined),
       missing.length > 0 && `No reachable server has the entries of ${logsText(missing)}.`,
-      unlistedLogsMayBeOn !== undefined && 'A log that the plan does not list may be missing.',
+      unlistedLogsMayBeOn !== undefined && 'Any other log of this cluster may be missing.',
       stopped.length > 0 && `Too few servers are left for appends to ${logsText(stopped)}.`,
     ),
     protection: listOf(thin.length > 0 && `Parts of ${logsText(thin)} have too few copies until a repair.`),
