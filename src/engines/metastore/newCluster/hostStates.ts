@@ -57,3 +57,12 @@ export function findRisk(
       return member.state === 'serves' && start !== 'running' ? 'in use' : undefined;
   }
 }
+
+/** A host that answers, but whose settings hide its data, may have the newest copy. A new cluster would lack it. */
+export function findUnseenRisk(
+  { host, data }: HostObservation,
+  start: 'survivor' | 'empty' | 'running',
+): 'unread' | undefined {
+  const isUnseen = data.kind === 'unknown' || data.kind === 'inaccessible';
+  return start !== 'running' && host?.state === 'blocked' && isUnseen ? 'unread' : undefined;
+}

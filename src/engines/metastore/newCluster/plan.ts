@@ -10,7 +10,7 @@ import type { MetaStoreRemains } from '../remains.ts';
 import type { FoundSurvivor } from '../survivors.ts';
 import { findDefect, findListing, listMembership } from './clusters.ts';
 import { type Changes, converge, type Host } from './converge.ts';
-import { classifyHost, findRisk, type HostObservation } from './hostStates.ts';
+import { classifyHost, findRisk, findUnseenRisk, type HostObservation } from './hostStates.ts';
 import { describeHostProblems, listUrgentTasks } from './problems.ts';
 import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
 
@@ -117,7 +117,11 @@ function describeHost(
     ...(data.kind === 'read' && { otherKeys: data.otherKeys }),
     ...(isChanged && { oldData: isGivenUp ? 'expendable' : expectOldData(host) }),
     ...omitUndefined({
-      risk: losesData && !replace.includes(name) ? findRisk(host, start, hasShrunk) : undefined,
+      risk: replace.includes(name)
+        ? undefined
+        : losesData
+          ? findRisk(host, start, hasShrunk)
+          : findUnseenRisk(host, start),
       keyCount: state === 'own cluster' && data.kind === 'none' ? member.keyCount : undefined,
       defect: state === 'own cluster' ? findDefect([member], members.length) : undefined,
     }),
