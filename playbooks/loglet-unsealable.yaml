@@ -30,7 +30,7 @@ steps:
       The finding lists sets of servers, any one of which would show where the log ends. If such a set returns with its old
       disks, nothing is lost. If the servers are permanently lost, the log can continue from the longest reachable copy, and
       the loss is recorded in the chain for readers to see.
-    question: Can one of the listed sets of servers return with its old disks?
+    question: Can an unreachable server return with its old disks?
     show: servers
     options:
       - id: wait

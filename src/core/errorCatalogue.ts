@@ -275,7 +275,7 @@ export const ERROR_CATALOGUE = {
   E_NO_ADMISSIBLE_NODESET: {
     title: 'The reachable servers cannot form a valid nodeset',
     exit: EXIT.unreachable,
-    hint: 'Start more servers.',
+    hint: 'Start more servers. If one has a new disk, then run `vlog-dr admit --all --apply`.',
   },
   E_WRONG_STORE: {
     title: 'The store belongs to another server or cluster',

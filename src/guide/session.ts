@@ -1,8 +1,10 @@
+import { readIncident } from '../commands/runs/incident.ts';
 import type { App } from '../commands/shared/app.ts';
 import { clusterIdIn } from '../config/config.ts';
 import { decodeJson } from '../core/codec/chain.ts';
 import { toJson } from '../core/codec/common.ts';
 import { DrError, ignoreDrError, refusal } from '../core/errors.ts';
+import { effectsText } from '../plans/effects.ts';
 import { encodeRunResult, type RunResult } from '../plans/runResult.ts';
 import type { JournalRecord } from '../runs/journal.ts';
 import type { OpenRun } from '../runs/store.ts';
@@ -113,13 +115,34 @@ export async function walkJournaled(
       error instanceof Navigation || (error instanceof DrError && error.code === 'E_INTERRUPTED');
     if (!isStopped) tellOpen();
     await finish(isStopped ? 'interrupted' : 'failed');
-    if (!isStopped) throw error;
+    const hasApplied = progress.events.some((event) => event.type === 'ran' && event.runId !== undefined);
+    if (hasApplied) await showEffects(app, session, runId);
+    if (!isStopped) throw hasApplied ? withEarlierSteps(error) : error;
     throw new DrError('E_INTERRUPTED', {
       message: 'The playbook is paused. Completed steps remain in effect.',
       hint: `\`vlog-dr playbook resume ${runId}\` continues at the same step.`,
       context: { runId },
     });
   }
+}
+
+async function showEffects(app: App, { runner }: Session, runId: string): Promise<void> {
+  const incident = await ignoreDrError(() => readIncident(app, runId, 'own runs'));
+  const rows = incident === undefined ? [] : effectsText(incident.effects);
+  if (rows.length > 0) runner.say(['The completed steps had these effects:', ...rows].join('\n'));
+}
+
+/** "Nothing was changed" is true only of the step that has failed. */
+function withEarlierSteps(error: unknown): unknown {
+  if (!(error instanceof DrError) || error.problem === error.message) return error;
+  const { code, problem: message, hint, context } = error;
+  return new DrError(code, {
+    message,
+    effect: 'The completed steps remain in effect.',
+    hint,
+    context,
+    cause: error,
+  });
 }
 
 /** The state at the end of a playbook, for the report of its incident. */

@@ -17,6 +17,8 @@ export const effectsSchema = z.object({
   outside: sentences.optional(),
   /** The copies and the protection that the cluster lacks afterwards. */
   protection: sentences.optional(),
+  /** The weaknesses that end with a repair or with more servers, and that an assessment reports until then. */
+  temporary: sentences.optional(),
 });
 export type Effects = Frozen<z.infer<typeof effectsSchema>>;
 
@@ -47,12 +49,12 @@ export function effectsText(effects: Effects): string[] {
 }
 
 export function labelEffects(effects: Effects): [label: string, sentences: readonly string[]][] {
-  const { logs, applications = [], outside = [], protection = [] } = effects;
+  const { logs, applications = [], outside = [], protection = [], temporary = [] } = effects;
   const rows: [string, readonly string[]][] = [
     ['Your logs', logs],
     ['Other applications', applications],
     ['Outside systems', outside],
-    ['Protection', protection],
+    ['Protection', [...temporary, ...protection]],
   ];
   return rows.filter(([, all]) => all.length > 0);
 }
@@ -68,6 +70,7 @@ export function combineEffects(all: readonly Effects[]): Effects {
     applications: gather('applications'),
     outside: gather('outside'),
     protection: gather('protection'),
+    temporary: gather('temporary'),
   };
 }
 
@@ -132,10 +135,15 @@ export function describeLostPositions(
     listOf(
       lost.length > 0 && `log ${logId} loses positions ${shortRanges(lost)}`,
       possiblyLost.length > 0 && `log ${logId} may lose positions ${shortRanges(possiblyLost)}`,
-    ),
+    ).map((text) => ({ logId, text })),
   );
   if (losses.length === 0) return undefined;
-  return `${capital(losses.slice(0, MOST_LISTED).join('; '))}${countRest(losses)}.`;
+  const others = [...new Set(losses.slice(MOST_LISTED).map(({ logId }) => logId))];
+  const parts = listOf(
+    ...losses.slice(0, MOST_LISTED).map(({ text }) => text),
+    others.length > 0 && `${logsText(others)} may lose entries too`,
+  );
+  return `${capital(parts.join('; '))}.`;
 }
 
 export function describeRollback(at: number): string {

@@ -14,9 +14,9 @@ export function summarizeNewCluster(plan: ForceNewClusterPlan): PlanSummary {
   const { effects: ofLogs, brief } = summarizeRebuild(plan.rebuild);
   const { applications, protection } = describeStoreEffects(plan);
   const effects = {
-    logs: ofLogs.logs,
+    ...ofLogs,
     applications: listOf(plan.assumptions.includes(REFILLED) && REFILLED, ...applications),
-    protection: [...(ofLogs.protection ?? []), ...protection],
+    protection,
   };
   const chosen = plan.survivors.find((one) => one.chosen);
   if (brief === undefined || plan.start === 'running') return { effects };

@@ -46,10 +46,17 @@ function refuseWithoutNodeset(plans: readonly ReconfigurePlan[]): void {
     'Exclude fewer servers, or add one. To restart a server, you need not move the logs first: ' +
     'appends wait until it is back. See "Upgrade a LogServer" in docs/reference/upgrade.md.';
   throw refusal('E_NO_ADMISSIBLE_NODESET', {
-    message: plans.flatMap(({ problems }) => problems).join(' '),
+    message: [...new Set(plans.flatMap(plans.length > 1 ? listCauses : ({ problems }) => problems))].join(
+      ' ',
+    ),
     ...(plans.some(({ wish }) => wish.exclude !== undefined) && { hint }),
     context: { needs: [] },
   });
+}
+
+/** The problems without the loglet's id, which is all that differs between many logs. */
+function listCauses({ problems, last }: ReconfigurePlan): string[] {
+  return problems.map((problem) => problem.replace(`loglet ${last.logletId}`, 'the last loglet'));
 }
 
 /** Formats a reconfiguration plan for the operator to review. */
@@ -78,13 +85,14 @@ function reconfiguredText(plan: ReconfigurePlan, result: ReconfigureResult): str
 /**
  * One line for a plan of several logs. It names no loglet, so that logs with the same plan share the line.
  */
-function reconfigureSummary({ decision, successor, last, problems }: ReconfigurePlan): string {
+function reconfigureSummary(plan: ReconfigurePlan): string {
+  const { decision, successor, last } = plan;
   if (decision === 'apply' && successor !== undefined) {
     // Sorted, so that the same servers always print as the same line.
     const nodeset = successor.nodeset.toSorted((a, b) => byName(a.serverId, b.serverId));
     return `a new last loglet on ${placementText({ ...successor, nodeset })}.`;
   }
   return last.wouldSettle.length === 0
-    ? `NOT CHANGED. ${problems.join(' ')}`
+    ? `NOT CHANGED. ${listCauses(plan).join(' ')}`
     : `NOT CHANGED: the reachable servers cannot determine where it ends.${settleText(last.wouldSettle)}`;
 }

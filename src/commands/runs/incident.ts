@@ -13,7 +13,7 @@ import { listUnfinished, type RunStore } from '../../runs/store.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../shared/app.ts';
 import { type AnyPlan, decodePlanFile, loadKind } from '../shared/savedPlans.ts';
-import { followService, isWithin, type Span, splitOutages } from './outages.ts';
+import { findStart, followService, isWithin, type Span, splitOutages } from './outages.ts';
 
 /** An incident is a series of runs on this machine, with less than this time between any two. */
 const PAUSE_MS = 2 * 3_600_000;
@@ -38,7 +38,7 @@ const outageSchema = z.object({
   startedAt: z.number(),
   /** When the recovered logs accepted appends. `null` if no run saw that. */
   backAt: z.number().nullable(),
-  /** The time from the first run until `backAt`. */
+  /** The time from the first recovery until `backAt`. */
   recoveryMs: z.number().nullable(),
   /** The moment to which a restore took the cluster back. */
   restoredTo: z.number().nullable(),
@@ -161,11 +161,11 @@ export function summarizeIncident(cluster: string, runs: readonly IncidentRun[],
 function summarizeOutage(runs: readonly IncidentRun[]): Outage {
   const done = runs.filter(({ state }) => state === 'done');
   const { backAt } = followService(runs);
-  const startedAt = runs[0]?.startedAt ?? 0;
+  const startedAt = findStart(runs);
   // A later assessment knows better which copies are still missing.
   const assessedAt = findLastAssessed(done)?.endedAt ?? -Infinity;
   const effects = done.flatMap(({ effects, endedAt }) =>
-    effects && endedAt <= assessedAt ? { ...effects, protection: [] } : (effects ?? []),
+    effects && endedAt <= assessedAt ? { ...effects, temporary: [] } : (effects ?? []),
   );
   return {
     startedAt,

@@ -89,7 +89,7 @@ function describeRecovery({ backAt, recoveryMs, objectiveMs }: IncidentReport): 
 function describeTimes(incident: IncidentReport): string[] {
   const { startedAt, backAt, restoredTo } = incident;
   return [
-    `The first run of this outage began at ${momentText(startedAt)}.`,
+    `The recovery began at ${momentText(startedAt)}.`,
     describeRecovery(incident),
     restoredTo === null
       ? 'The time of the last work before the incident is not known.'

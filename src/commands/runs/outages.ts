@@ -6,7 +6,7 @@ export interface Span {
   readonly endedAt: number;
 }
 
-type Run = Span & RunResult & Pick<RunSummary, 'state'>;
+type Run = Span & RunResult & Pick<RunSummary, 'state' | 'command'>;
 
 export function isWithin({ startedAt }: Span, outer: Span): boolean {
   return startedAt >= outer.startedAt && startedAt <= outer.endedAt;
@@ -17,14 +17,23 @@ export function splitOutages<T extends Run>(runs: readonly T[]): T[][] {
   const outages: T[][] = [];
   for (const run of runs) {
     const current = outages.at(-1);
-    const isServing = readService(run);
-    const isRecovery = isServing === false || (isServing === true && run.logs === undefined);
     const continues = (earlier: readonly T[]): boolean =>
-      !isRecovery || earlier.some((outer) => isWithin(run, outer)) || !followService(earlier).isWhole;
+      !isRecovery(run) || earlier.some((outer) => isWithin(run, outer)) || !followService(earlier).isWhole;
     if (current !== undefined && continues(current)) current.push(run);
     else outages.push([run]);
   }
   return outages;
+}
+
+/** Routine runs, such as the move of one log, do not show that the service was down. */
+export function findStart(runs: readonly Run[]): number {
+  const isOpenPlaybook = ({ command, state }: Run) => command.startsWith('playbook run') && state !== 'done';
+  return (runs.find((run) => isRecovery(run) || isOpenPlaybook(run)) ?? runs[0])?.startedAt ?? 0;
+}
+
+function isRecovery(run: Run): boolean {
+  const isServing = readService(run);
+  return isServing === false || (isServing === true && run.logs === undefined);
 }
 
 /** Finds when the last stopped log accepted appends again. `isWhole` says that a run has seen that of all logs. */

@@ -63,12 +63,15 @@ test('the service is back when the last stopped log continues, and a later repai
 });
 
 test('a playbook decides whether the service is back, and what is still open', () => {
-  const inner = run(1, { effects: { ...LOSS, protection: ['Too few copies.'] }, isServing: true });
+  const inner = run(1, {
+    effects: { ...LOSS, temporary: ['Too few copies.'], protection: ['No m4.'] },
+    isServing: true,
+  });
   const playbook = (isServing: boolean) =>
     run(0, { endedAt: 30 * MINUTE, isServing, remaining: ['BACKUP_MISSING: There is no backup.'] });
   expect(summarize(playbook(true), inner)).toMatchObject({
     recoveryMs: 2 * MINUTE,
-    effects: { protection: [] },
+    effects: { temporary: [], protection: ['No m4.'] },
     open: [expect.stringContaining('BACKUP_MISSING')],
   });
   expect(summarize(playbook(false), inner).recoveryMs).toBeNull();
@@ -87,7 +90,11 @@ test.each([
   [5, 'was met'],
   [2, 'was MISSED'],
 ])('a recovery of three minutes is compared with an objective of %i', (minutes, verdict) => {
-  expect(render([run(0), run(2, { isServing: true })], { objectiveMs: minutes * MINUTE })).toContain(verdict);
+  expect(
+    render([run(-9), run(0, { isServing: false }), run(2, { isServing: true })], {
+      objectiveMs: minutes * MINUTE,
+    }),
+  ).toContain(verdict);
 });
 
 test('an unfinished run is open, and an unreadable repository is not taken for one without a test', () => {

@@ -27,7 +27,7 @@ test('lists the first losses, and counts the others', () => {
   );
   const many = Array.from({ length: 100 }, (_, id) => ({ ...damaged, logId: `orders-${id}` }));
   const rows = effectsText({ logs: describeRebuiltLogs(many as never) });
-  expect(rows.join(' ').replace(/\s+/g, ' ')).toContain(', and 197 more.');
+  expect(rows.join(' ').replace(/\s+/g, ' ')).toMatch(/; 99 logs \(.*\) may lose entries too\./);
   expect(rows.length).toBeLessThanOrEqual(8);
   const open = many.map((log) => ({ ...log, loss: { lost: [], possiblyLost: [{ from: 0n }] } }));
   expect(describe(...open, { ...open[0], logId: 'short', restorableTo: 9n })).toMatch(/^Log short may lose/);

@@ -62,6 +62,17 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expect([recoveryMs > 0, effects.logs.at(-1)]).toEqual([true, expect.stringContaining('stay lost')]);
   });
 
+  test('of a playbook that fails after a loss do not say that nothing was changed', async () => {
+    const sandbox = await start('--logs', '5', '--servers', '3', '--durability', 'majority');
+    await sandbox.must(0, 'sandbox', 'kill', 's1', 's2');
+    const { last, exit } = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+    expect([exit, last]).toEqual([
+      5,
+      expect.stringMatching(/Your logs Log \d may lose .* remain in effect.*admit/),
+    ]);
+    expect(last).not.toContain('Nothing was changed');
+  });
+
   test('of a forced seal name the positions that may be lost, and so does the report', async () => {
     const sandbox = await start('--durability', 'count:2');
     await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));

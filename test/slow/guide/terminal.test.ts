@@ -179,7 +179,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
     await terminal.type('nonsense');
     await terminal.shows(/"nonsense" is not one of the answers/);
     await terminal.type('?');
-    await terminal.shows(/No entry is lost/);
+    await terminal.shows(/gives\s+up\s+no\s+entry/);
     await terminal.type('1');
     await terminal.shows(/to apply:/);
     await terminal.type('sandbox');

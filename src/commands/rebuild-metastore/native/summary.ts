@@ -19,9 +19,11 @@ export function summarizeRebuild(plan: RebuildPlan): PlanSummary {
       ...describeRebuiltLogs(logs, missing.length > 0 || unlistedLogsMayBeOn !== undefined),
       missing.length > 0 && `No reachable server has the entries of ${logsText(missing)}.`,
       unlistedLogsMayBeOn !== undefined && 'Any other log of this cluster may be missing.',
-      stopped.length > 0 && `Too few servers are left for appends to ${logsText(stopped)}.`,
     ),
-    protection: listOf(thin.length > 0 && `Parts of ${logsText(thin)} have too few copies until a repair.`),
+    temporary: listOf(
+      stopped.length > 0 && `Too few servers are left for appends to ${logsText(stopped)}.`,
+      thin.length > 0 && `Parts of ${logsText(thin)} have too few copies until a repair.`,
+    ),
   };
   const situation = [
     `Plan: rebuild the MetaStore of ${plan.cluster.name} from the LogServers.`,

@@ -23,7 +23,7 @@ import { adviseSaving, listDiscarded } from './onlyCopies.ts';
 import { registersRequirements } from './requirements.ts';
 import type { RegistersPlan } from './schema.ts';
 import type { RegistersOutcome } from './settle.ts';
-import { describeEffects, summarizeRegisters } from './summary.ts';
+import { describeEffects, listNodeTasks, summarizeRegisters } from './summary.ts';
 import { registersText, writtenText } from './text.ts';
 
 /** `ifNotReplaced` is the assumption to state if the repository could not show whether the cluster was replaced. */
@@ -78,7 +78,7 @@ export const registersKind: RestatePlanKind<RegistersPlan> = {
       effects: describeEffects(done, applied.services),
       isServing: applied.results.every(({ writable }) => writable),
       text: listOf(writtenText(done, applied), await admin?.describeCopies()).join('\n'),
-      tasks: done.newEtcd ? listTasks(done.newEtcd) : [],
+      tasks: [...(done.newEtcd ? listTasks(done.newEtcd) : []), ...listNodeTasks(plan)],
       restartFaults: done.newEtcd ? listUrgentTasks(done.newEtcd) : [],
       next: adviseAfterApply(done, applied),
       exit: isWhole && isClear(done) ? EXIT.done : EXIT.attention,

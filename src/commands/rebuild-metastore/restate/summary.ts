@@ -66,17 +66,30 @@ export function describeEffects(plan: RegistersPlan, services?: RegistersOutcome
       ...unknowns.flatMap(({ code, what, mayBeMissing }) =>
         mayBeMissing && (!isRecovered || code === 'SERVICES_OWNER') ? `These may be missing: ${what}.` : [],
       ),
-      ...unknowns.flatMap(({ what, guessed }) => (guessed ? `Not known: ${what}.` : [])),
+      ...unknowns.flatMap(({ code, what, guessed }) =>
+        guessed
+          ? `Not known: ${what}.${code === 'LOG_SERVERS' ? ' Any work on another one is LOST.' : ''}`
+          : [],
+      ),
     ),
     outside: listOf(
       plan.problems.includes(PARTITIONS_DIVERGE) && CALLS_DIVERGE,
       ...describeSourceEffects(plan),
     ),
-    protection: listOf(
+    temporary: listOf(
       lost.length > 0 && `Without ${listed(lost)}, records have fewer copies until a repair.`,
     ),
     ...(newEtcd && describeStoreEffects(newEtcd)),
   };
+}
+
+/** The tasks that remain after a rebuild from an outdated or guessed list of nodes. */
+export function listNodeTasks(plan: RegistersPlan): string[] {
+  if (!mayLackNodes(plan)) return [];
+  return [
+    'If a node that the plan did not name turns up, do not start it, and keep its directory. It may have the only copy of lost work.',
+    'Check the storage states in `restatectl nodes list`, because their latest changes may be lost.',
+  ];
 }
 
 function describeRecords(plan: RegistersPlan): string[] {

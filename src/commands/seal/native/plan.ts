@@ -72,7 +72,7 @@ function describeEffects(plans: readonly SealPlan[]): Effects {
       describeLostPositions(losses) ??
         (plans.length > 0 && plans.every(({ sealable }) => sealable) && NOTHING_LOST),
     ),
-    protection: listOf(
+    temporary: listOf(
       thin.length > 0 &&
         `Parts of ${logsText(thin.map(({ logId }) => logId))} may have too few copies until a repair.`,
     ),

@@ -269,6 +269,9 @@ async function assessLogs(
       ...blind.problems,
       ...(alone?.problems ?? []),
       ...(isOfOtherKind ? [NOT_ON_LOG_SERVERS] : []),
+      ...rebuilt.unknowns
+        .filter(({ code }) => code === 'LOG_SERVERS')
+        .map(({ what }) => ({ weighs: 'unproven' as const, message: `It is not known ${what}.` })),
     ];
     const judged = judgeAppends(log, rebuilt.nodes, evidence);
     const isConfirmed =

@@ -90,7 +90,7 @@ export const createRestorePointKind = (
       results: { restored },
       effects: {
         ...describeLosses(plan),
-        protection: listOf(
+        temporary: listOf(
           narrow.length > 0 && `The entries of ${logsText(narrow)} have too few copies until a repair.`,
         ),
       },
