@@ -282,8 +282,10 @@ export function severalLogsKind<P extends LogPlan>(verb: LogCommand<P>): NativeP
       unplanned.length > 0 || logs.some((part) => part.decision === 'refuse') ? EXIT.attention : EXIT.done,
     refuseUnlessApplicable: (plan) => {
       if (plan.decision === 'refuse') verb.refuseAll?.(plan.logs);
+      // The plan's text names the logs, and many of them usually share one cause.
+      const problems = [...new Set(plan.problems.map((one) => one.replace(/^Loglet \w+/, 'A loglet')))];
       refuseByDecision(
-        { ...plan, needs: consentFlags(plan.needs), given: consentFlags(plan.given) },
+        { ...plan, problems, needs: consentFlags(plan.needs), given: consentFlags(plan.given) },
         'E_UNSEALABLE',
       );
     },

@@ -63,12 +63,12 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
   });
 
   test('of a playbook that fails after a loss do not say that nothing was changed', async () => {
-    const sandbox = await start('--logs', '5', '--servers', '3', '--durability', 'majority');
-    await sandbox.must(0, 'sandbox', 'kill', 's1', 's2');
+    const sandbox = await start('--logs', '12', '--servers', '5', '--durability', 'count:2');
+    await sandbox.must(0, 'sandbox', 'kill', 's1', 's2', 's3');
     const { last, exit } = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
     expect([exit, last]).toEqual([
       5,
-      expect.stringMatching(/Your logs Log \d may lose .* remain in effect.*admit/),
+      expect.stringMatching(/Your logs Log \d+ may lose .* remain in effect.*admit/),
     ]);
     expect(last).not.toContain('Nothing was changed');
   });
