@@ -31,7 +31,7 @@ export const REPOSITORY_SCENARIOS: Scenario<NativeSite>[] = [
   },
   {
     name: 'restore-in-place',
-    statedLoss: /POSSIBLY LOST: from (\d+)/,
+    statedLoss: /(?:POSSIBLY LOST: from|may lose positions from) (\d+)/,
     async play(site, operator) {
       // Without the follower, the backup has entries after the last moment, and lacks the newest ones.
       await site.admin.run('systemctl stop vlog-dr-backup');

@@ -58,7 +58,7 @@ export const SERVER_SCENARIOS: Scenario<NativeSite>[] = [
   },
   {
     name: 'loglet-unsealable',
-    statedLoss: /LOST: (?:from )?(\d+)/,
+    statedLoss: /may lose positions (?:from )?(\d+)/,
     async play(site, operator) {
       // The follower misses the loglet, so its entries are lost with the disks.
       await site.admin.run('systemctl stop vlog-dr-backup');
