@@ -27,9 +27,13 @@ export class RestateSite extends Site {
     await this.operator.type('dpkg -i ~/vlog-dr_*.deb', {}, [0]);
     await this.#deploy();
     this.names.set('NODE', 'n1');
-    this.names.set('s3://restate-snapshots/orders', `${snapshots} --repo-endpoint ${this.s3.endpoint}`);
-    const answers = [[/Address of the cluster's etcd/, 'http://m1:2379']] as const;
-    await this.operator.type((await this.readManual('restate/setup.md')).join(''), { answers }, [0]);
+    // These members advertise no usable client address, so `init` cannot find the others through one of them.
+    const etcd = this.#hasEtcd ? MEMBERS.map((name) => ` --etcd http://${name}:2379`).join('') : '';
+    this.names.set(
+      's3://restate-snapshots/orders',
+      `${snapshots} --repo-endpoint ${this.s3.endpoint}${etcd}`,
+    );
+    await this.operator.type((await this.readManual('restate/setup.md')).join(''), {}, [0]);
     await this.application.start(NODES.map((name) => `http://${name}:8080`).join());
     await this.untilFollowerIsHealthy();
   }
