@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import type { MemberConfig } from '../../../config/members.ts';
 import { omitUndefined } from '../../../core/compare.ts';
-import { PortError } from '../../../core/errors.ts';
+import { DrError, PortError } from '../../../core/errors.ts';
 import { isFromLearner } from '../../../log/metastore/etcd/failures.ts';
 import type { ListedMember } from '../../../log/metastore/etcd/gateway.ts';
 import { makeDirectory } from '../../../system/durableFile.ts';
@@ -43,8 +43,25 @@ export class Membership {
     const started = await Promise.all(starts);
     const failed = new AbortController();
     const waits = saved.founders.map((member) => this.#untilServing(member, clusterId, failed.signal));
-    await Promise.all(waits).finally(() => failed.abort());
+    try {
+      await Promise.all(waits).finally(() => failed.abort());
+    } finally {
+      await this.#assertNotForced(saved.founders, clusterId);
+    }
     return started;
+  }
+
+  /** A script that starts etcd hides `force-new-cluster` from an inspection, so only its effect shows. */
+  async #assertNotForced(founders: readonly MemberConfig[], clusterId: string): Promise<void> {
+    if (founders.length < 2) return;
+    for (const member of founders) {
+      const { peers, ...status } = await this.#calls.observe(member);
+      if (status.clusterId !== clusterId || peers?.length !== 1) continue;
+      throw new DrError('E_NODE_CONTROL', {
+        message: `${member.name} has dropped the other members, as etcd does if its settings include \`force-new-cluster\`.`,
+        hint: `Remove that setting, restart ${member.name}, and run \`vlog-dr force-new-cluster\` again.`,
+      });
+    }
   }
 
   async add(member: MemberConfig, run: Run, { clusterId, through: serving }: Joined): Promise<StartedMember> {

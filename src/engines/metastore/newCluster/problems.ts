@@ -138,12 +138,13 @@ export function listMissingCopies(made: NewMetaStore, isRefilled = false): Missi
 function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined {
   const { name, risk, otherKeys = 0, defect, state } = host;
   const consent = `\`${shellText(['--set-aside', name])}\``;
+  const isSeen = made.hosts?.find((one) => one.name === name)?.state !== 'blocked';
   switch (risk) {
     case undefined:
       return undefined;
     case 'unread':
       return (
-        `${name} holds data that could not be read, and that may exist nowhere else. ` +
+        `${name} ${isSeen ? 'holds' : 'may hold'} data that could not be read, and that may exist nowhere else. ` +
         `Fix the cause, or set that data aside with ${consent}.`
       );
     case 'unique keys':

@@ -167,7 +167,23 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
   });
 
   // Each of the following tests starts with a whole cluster, and leaves one.
-  const hasTurn = takeTurns('recoveries on unusual hosts', 4);
+  const hasTurn = takeTurns('recoveries on unusual hosts', 5);
+
+  test.runIf(hasTurn())('the newest data is not left on a host that cannot be inspected', async () => {
+    await m1.run('systemctl stop etcd');
+    await until('a write without m1', () => cluster.members.put(m2, '/late', 'yes').then(() => true));
+    await m2.run('systemctl stop etcd');
+    await m3.run(`systemctl stop etcd; rm -r ${SITE.dataDir}/member ${SITE.logDir}/*`);
+    const undo = await append(m2, '/etc/sudoers', 'ops ALL=(ALL) !ALL');
+    expect(JSON.parse((await run(cluster, FORCE)).stdout).error).toMatchObject({
+      code: 'E_CONSENT_MISSING',
+      message: expect.stringMatching(/m2 may hold data.*--set-aside m2/),
+    });
+    await undo();
+    await cluster.must(...FORCE);
+    expect(await cluster.members.get(m1, '/late')).toBe('yes');
+    await expectWhole();
+  });
 
   test.runIf(hasTurn())(
     'a repeated command adds the founder that an earlier run could not start',
@@ -207,7 +223,7 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     const script = join(lab.dir, 'member');
     const ssh = `exec ssh -F ${lab.sshConfig} "$VLOG_DR_NODE_HOST"`;
     const cases = [
-      `status) ${ssh} 'systemctl is-active -q etcd && echo running || echo stopped' ;;`,
+      `status) ${ssh} 'sudo systemctl is-active -q etcd && echo running || echo stopped' ;;`,
       `shell) ${ssh} sudo bash ;;`,
       `*) ${ssh} sudo systemctl "$1" etcd ;;`,
     ];
@@ -217,6 +233,18 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await loseTwoDisks();
     await m1.run('systemctl stop etcd');
     expect(JSON.parse(await cluster.must(...FORCE))).toMatchObject({ hands: 'tool', start: 'survivor' });
+    await expectWhole();
+
+    // Hooks show no settings, so only the started member reveals this one.
+    await loseTwoDisks();
+    await m1.run('systemctl stop etcd');
+    const undo = await append(m1, SETTINGS, 'ETCD_FORCE_NEW_CLUSTER=true');
+    const { error } = JSON.parse((await run(cluster, FORCE)).stdout);
+    expect(error.message).toMatch(/m1 has dropped the other members.*`force-new-cluster`/);
+    await undo();
+    await m1.run('systemctl restart etcd');
+    await until('m1 to serve', () => cluster.members.serves(m1));
+    await cluster.must(...FORCE);
     await expectWhole();
   });
 
