@@ -126,7 +126,7 @@ steps:
     ifItFails: The log works. Until a snapshot is written, a later recovery can prove less.
     undo: There is nothing to undo, because this step only adds snapshots.
 afterwards:
-  - >-
-    Stop any old members that return. They cannot change a log, but clients could read old chains from them. A ZooKeeper
-    member may rejoin once its old data has been moved aside.
+  - Stop any old members that return. They cannot change a log, but clients could read old chains from them.
+  - when: { metaStoreKind: zookeeper }
+    text: An old member may rejoin once its old data has been moved aside.
   - Run `vlog-dr place` to see which failures the new members can survive, and where to put them.

@@ -215,4 +215,7 @@ afterwards:
     Run `vlog-dr backup --follow` from now on. It also saves your deployments, rules and features, so that a
     rebuild can put all of them back into the store.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.

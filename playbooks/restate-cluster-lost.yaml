@@ -116,5 +116,8 @@ afterwards:
   - Inform callers that their work after the restore point is lost. Calls with an idempotency key can safely be repeated.
   - Deployments that were removed after the point are registered again, and must be reachable.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.
   - Create restore points regularly, and copy the volumes after each one. See docs/restate/backups.md.

@@ -55,4 +55,7 @@ afterwards:
   - Start `vlog-dr backup --follow` with this configuration, and with keys that can write to the repository.
   - Inform callers that their work after the stated moment is lost. Calls with an idempotency key can safely be repeated.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.

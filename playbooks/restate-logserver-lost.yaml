@@ -149,4 +149,7 @@ afterwards:
   - To restore the original number of copies, start new nodes and run `vlog-dr repair --apply`.
   - If you accepted a loss, inform the owners of the services which logs and which period are affected.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.

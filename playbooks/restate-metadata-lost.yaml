@@ -157,4 +157,7 @@ afterwards:
     Run `vlog-dr backup --follow` from now on. It also saves your services, rules and features, which the log-servers do not
     store.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.

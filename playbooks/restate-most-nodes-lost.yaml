@@ -185,4 +185,7 @@ afterwards:
   - Start `vlog-dr backup --follow`. After a restore, set `cluster.fingerprint` in the configurations on your other machines.
   - Inform callers that some of their work may be lost. They can repeat a call with an idempotency key, but must first check any other.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.

@@ -79,4 +79,7 @@ afterwards:
   - Set `cluster.fingerprint` in the configurations on your other machines, and restart `vlog-dr backup --follow`.
   - Inform callers that their work after the restored moment is lost. Calls with an idempotency key can safely be repeated.
   - If the result lists producers, rewind each to its offset before you start it again.
-  - If Kafka subscriptions are paused, `vlog-dr restore --resume-subscriptions` shows how to rewind their groups. With `--apply`, it then resumes them.
+  - when: { finding: SUBSCRIPTIONS_PAUSED }
+    text: >-
+      `vlog-dr restore --resume-subscriptions` shows how to rewind the groups of the paused Kafka subscriptions.
+      With `--apply`, it then resumes them.

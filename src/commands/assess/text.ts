@@ -3,6 +3,7 @@ import type { Assessment } from '../../core/findings/assessment.ts';
 import { CUT_OFF } from '../../core/findings/native/lastLoglet.ts';
 import { findRemedy, isDiagnostic } from '../../core/findings/remedies.ts';
 import { isGapOpen } from '../../core/findings/restate/checks/backups.ts';
+import { isDown } from '../../core/findings/restate/checks/nodes.ts';
 import { isStoppedBySetting } from '../../core/findings/restate/checks/placement.ts';
 import { findWrongStore } from '../../core/findings/restate/findings.ts';
 import { adviseOnSilentNodes, withTaskFirst } from '../../core/findings/restate/silentNodes.ts';
@@ -135,10 +136,21 @@ function logsSummary({ logs }: Assessment): string[] {
 export function nextAfterAssess(assessment: Assessment): string {
   const step = chooseNextStep(assessment);
   const { findings, cluster } = assessment;
+  if (cluster.engine === 'restate') return `${step}${adviseOnOldDirectory(assessment)}`;
   const lacking = findings.find(({ code, servers }) => code === 'CONFIG_OUTDATED' && servers)?.servers;
-  return lacking === undefined || cluster.engine !== 'native'
+  return lacking === undefined
     ? step
     : `add ${listed(lacking)} to the configuration as described above, and assess again. If that is impossible: ${step}`;
+}
+
+/** A node that a rebuild did not know gets a new id when it returns, and can then never start on its directory. */
+function adviseOnOldDirectory({ logServers }: Assessment): string {
+  const server = logServers.find((one) => isDown(one) && one.node?.storage === 'provisioning');
+  if (server === undefined) return '';
+  return (
+    `\nIf ${server.id} exits because another node id has created its storage marker: ` +
+    `\`${nextCommand('repair', '--rejoin', server.id)}\`. Keep the data that this moves aside, because it may have lost work.`
+  );
 }
 
 function chooseNextStep(assessment: Assessment): string {

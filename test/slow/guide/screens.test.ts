@@ -73,6 +73,16 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expect(last).not.toContain('Nothing was changed');
   });
 
+  test('of a forced seal with 100 logs', async () => {
+    const sandbox = await start('--logs', '100', '--durability', 'count:2');
+    await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));
+    const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+    expect(guided.questions, guided.transcript).toBeLessThanOrEqual(4);
+    expect(guided.deciding[0]).toContain('Plan: seal');
+    for (const screen of [...guided.deciding.slice(0, 2), guided.last])
+      expect(screen).toMatch(/Your logs Log \d+ may lose .* may lose entries too/);
+  });
+
   test('of a forced seal name the positions that may be lost, and so does the report', async () => {
     const sandbox = await start('--durability', 'count:2');
     await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));

@@ -308,9 +308,8 @@ class DrawnSite {
       ...unread.map(({ name }) => name),
       ...(habit && !isBegunByHand(habit) ? [this.unlistedName] : []),
     ];
-    return new RegExp(
-      `^(${['old-metastore-destroyed', ...names.map((name) => `set-aside ${name}`)].join('|')})$`,
-    );
+    // The guide asks once for all members.
+    return new RegExp(`^(old-metastore-destroyed|set-aside( (${names.join('|')}))+)$`);
   }
 
   async #copySurvivor(): Promise<string[]> {

@@ -1,5 +1,5 @@
 import { containsCommitQuorum } from '../../quorum.ts';
-import { inflect, listed } from '../../text.ts';
+import { byName, inflect, listed } from '../../text.ts';
 import { membersOf, writeSystem } from '../logs/loglets.ts';
 import { type ClusterNode, nodeName, type Problem, toServerId } from '../values.ts';
 import type { LogletShape, RebuiltLog } from './rebuiltLog.ts';
@@ -69,7 +69,7 @@ export function doubtLaterNodes(logs: readonly RebuiltLog[], witnesses: Witnesse
   const known = nodes.filter(({ roles }) => roles.includes('log-server')).map(({ name }) => name);
   return {
     code: 'LOG_SERVERS',
-    what: `whether the cluster had any log-server besides ${listed(known)}`,
+    what: `whether the cluster had any log-server besides ${listed(known.toSorted(byName))}`,
     consequence:
       'If it had, the logs may have continued there, and that work is LOST. ' +
       'Add any other node to `nodes` in the configuration, and plan again.',

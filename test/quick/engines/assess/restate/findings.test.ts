@@ -253,6 +253,18 @@ test('a log on the local loglet is healthy if its partition responds, and is rep
   expect(finding('LOG_NOT_EXAMINED')?.message).toContain('local loglet');
 });
 
+test('a node that is down and has never stored a record gets the advice for an old directory', async () => {
+  const nodes = [node(1), node(2), { ...node(3), storageState: 'provisioning' }];
+  const bytes = encodeNodes(
+    { version: 7, clusterName: 'lab', fingerprint: FINGERPRINT, features: [], nodes },
+    1n,
+  );
+  const registers = new Map([...registersOfThree(), [NODES, { version: 7, bytes }]]);
+  const held = { 1: RECORDS, 2: RECORDS };
+  expect(nextAfterAssess((await assess({ registers, held })).assessment)).toContain('repair --rejoin n3');
+  expect(nextAfterAssess((await assess({ held })).assessment)).not.toContain('--rejoin');
+});
+
 test('a node that stays outside the metadata store is reported, with the restart that lets it join', async () => {
   const nodes = [node(1), node(2), { ...node(3), metadataState: 'provisioning' }];
   const bytes = encodeNodes(
