@@ -131,8 +131,8 @@ export interface Expectation {
   readonly oldData: z.infer<typeof oldDataSchema>;
   /** The digests of the copies that the operator has passed. */
   readonly digests: readonly string[];
-  /** The number of voters that the plan of a new cluster has accounted for. */
-  readonly voters?: number | undefined;
+  /** Present for a new cluster: the voters that the configuration lacks, and that the plan has accounted for. */
+  readonly otherVoters?: readonly { readonly name: string; readonly address: string }[] | undefined;
 }
 
 /** The data that the plan expects on each member's host, by name. */

@@ -57,7 +57,9 @@ export async function checkIncident(incident: Incident): Promise<void> {
   }
   await site.configure(incident.control);
   const shown = oneLine(await (incident.isGuided ? site.guide() : site.force()));
-  if (unlisted !== undefined) expect(shown).toContain(`--set-aside ${site.unlistedName}`);
+  // Without access to the hosts, only the pasted command can see ZooKeeper's settings.
+  if (unlisted !== undefined && !site.hasRefusedVoter)
+    expect(shown).toContain(`--set-aside ${site.unlistedName}`);
   await site.doTasks(shown);
   await site.must('reconfigure', '1', '--apply', '--yes');
   if (incident.fates.includes('is gone')) await site.growLater();
@@ -89,6 +91,7 @@ class DrawnSite {
   readonly configFile: string;
   readonly snapshot: string;
   members: Members;
+  hasRefusedVoter = false;
   readonly #incident: Incident;
   readonly #certificate: Certificate;
   readonly #doneChores = new Set<string>();
@@ -320,12 +323,17 @@ class DrawnSite {
 
   /** The commands may ask for consent only where there is data that the operator has not passed. */
   async #paste(host: Host, block: string): Promise<void> {
-    const { fates, main } = this.#incident;
+    const { fates, main, habit } = this.#incident;
     const index = this.members.hosts.indexOf(host);
     const hasUnseenData = index !== main && ['is stopped', 'is damaged'].includes(fates[index]);
     await pasteBlock(host, block).catch(async (error: Error) => {
       // The message quotes the commands before their output.
       if (await this.#endStandalone(error.message.split(block).at(-1))) return await this.#paste(host, block);
+      if (/correct the server.N lines/.test(error.message.split(block).at(-1)) && habit !== undefined) {
+        this.hasRefusedVoter = true;
+        await restoreServerLines(this.members, host);
+        return await pasteBlock(host, hasUnseenData ? `export SET_ASIDE=${host.name}\n${block}` : block);
+      }
       const [consent] = /export SET_ASIDE=\w+(?= and paste)/.exec(error.message) ?? [];
       if (consent === undefined || !hasUnseenData) throw error;
       return pasteBlock(host, `${consent}\n${block}`);

@@ -11,7 +11,7 @@ import { podName } from '../../hosts/kubernetes/pods.ts';
 import { commandsFor } from '../../hosts/printedCommands.ts';
 import { serverHost } from '../../hosts/runner.ts';
 import { unitCommand } from '../../hosts/systemd.ts';
-import type { MemberHost } from '../admin.ts';
+import type { Expectation, MemberHost } from '../admin.ts';
 import { type Guard, guardScript } from './guardScript.ts';
 import { checkInput, checkMounts, guessOwner, installScript } from './installScript.ts';
 import { findExpectation, findMember, type HostRun, type MemberHosts } from './memberHosts.ts';
@@ -70,7 +70,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       directories: product.findDirectories(member),
       owner: guessOwner(user, product.account),
       expected: findExpectation(run, name),
-      checks: await this.#listChecks(member, data, findExpectation(run, name).voters),
+      checks: await this.#listChecks(member, data, findExpectation(run, name)),
       isPasted: true,
     };
     const script = await installScript(installation);
@@ -94,11 +94,15 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     );
   }
 
-  async #listChecks(member: Member, { input }: NewData, voters: number | undefined): Promise<string[]> {
+  async #listChecks(
+    member: Member,
+    { input }: NewData,
+    { otherVoters: others }: Expectation,
+  ): Promise<string[]> {
     const [control, product] = [this.#control, this.#product];
     const checks = [
       'PATH=$PATH:/usr/local/bin',
-      ...product.checkSettings(member, voters),
+      ...product.checkSettings(member, others && { members: this.#members, others }),
       checkMounts(product.stateDir),
       ...(input === undefined ? [] : product.toolChecks),
     ];

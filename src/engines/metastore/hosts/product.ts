@@ -55,11 +55,11 @@ export interface MemberProduct<Member> {
    */
   findData(layout: Partial<MemberLayout>): readonly string[];
   /**
-   * Shell lines that fail if the member's settings contradict `data`, `logs` or the number of `voters`. They are for hosts that vlog-dr
+   * Shell lines that fail if the member's settings contradict `data`, `logs` or the `known` voters. They are for hosts that vlog-dr
    * cannot inspect. They can use the member's `$command_line`, and the function `settings PROGRAM`, which prints
    * the program's variables and flags in their order of precedence.
    */
-  checkSettings(member: Member, voters?: number): readonly string[];
+  checkSettings(member: Member, known?: KnownVoters<Member>): readonly string[];
   /**
    * Shell lines that test an assumed layout of a member that has data. They print `fault` and a clause for each sign
    * that the member uses other directories. `isRunning` means that a process of the member must exist.
@@ -99,4 +99,10 @@ export interface NewData {
   finish(layout: Partial<MemberLayout>): readonly string[];
   /** Remarks for an operator who runs the script by hand. */
   readonly remarks: readonly string[];
+}
+
+export interface KnownVoters<Member> {
+  readonly members: readonly Member[];
+  /** The voters that the configuration lacks. */
+  readonly others: readonly { readonly name: string; readonly address: string }[];
 }

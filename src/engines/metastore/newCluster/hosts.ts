@@ -98,9 +98,9 @@ export function checkMembersStep(
 }
 
 export function listExpectations(made: NewMetaStore): Expectations {
-  const { hostStates = [], digests = [], members, otherVoters = [], start } = made;
-  const voters = start === 'running' ? undefined : members.length + otherVoters.length;
+  const { hostStates = [], digests = [], start } = made;
+  const otherVoters = start === 'running' ? undefined : (made.otherVoters ?? []);
   return new Map(
-    hostStates.flatMap(({ name, oldData }) => (oldData ? [[name, { oldData, digests, voters }]] : [])),
+    hostStates.flatMap(({ name, oldData }) => (oldData ? [[name, { oldData, digests, otherVoters }]] : [])),
   );
 }

@@ -5,7 +5,14 @@ import { omitUndefined } from '../../../core/compare.ts';
 import { listOf } from '../../../core/text.ts';
 import type { Service } from '../../hosts/driver.ts';
 import { obstacle } from '../hosts/inspect.ts';
-import type { DataFile, MemberLayout, MemberProduct, NewData, ReadFile } from '../hosts/product.ts';
+import type {
+  DataFile,
+  KnownVoters,
+  MemberLayout,
+  MemberProduct,
+  NewData,
+  ReadFile,
+} from '../hosts/product.ts';
 import { nameFallback, parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
 import { readServers } from './observers.ts';
 
@@ -47,7 +54,10 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
   chooseFiles,
 };
 
-function checkSettings({ hasPeers }: ZooKeeperMemberConfig, voters?: number): string[] {
+function checkSettings(
+  { hasPeers }: ZooKeeperMemberConfig,
+  known?: KnownVoters<ZooKeeperMemberConfig>,
+): string[] {
   const advice = 'of this member, and plan again';
   return listOf(
     'used=$(echo "$command_line " | grep -oE " /[^ ]*[.]cfg " | tail -n 1 | tr -d " ")',
@@ -56,11 +66,31 @@ function checkSettings({ hasPeers }: ZooKeeperMemberConfig, voters?: number): st
     hasPeers &&
       '[ ! -r "$config" ] || grep -q "^ *dynamicConfigFile" "$config" || [ "$(grep -c "^ *server[.]" "$config")" -gt 1 ] || ' +
         'fail "$config has no server.N lines for the other members"',
-    // Another voter would join the new ensemble, and drop data that only it has.
-    voters !== undefined &&
-      `[ ! -r "$config" ] || [ "$(grep "^ *server[.]" "$config" | grep -vc :observer)" -le ${voters} ] || ` +
-        'fail "$config lists servers that vlog-dr does not know. Add them to metaStore.url and metaStore.members, and plan again"',
+    ...(known === undefined ? [] : checkVoters(known)),
   );
+}
+
+/**
+ * Another voter would join the new ensemble, and drop data that only it has. If no line has a known id or host, the
+ * ensemble names its hosts differently, and only their number can be compared.
+ */
+function checkVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
+  const ids = [
+    ...members.flatMap(({ myid }) => (myid ? `server.${myid}` : [])),
+    ...others.map(({ name }) => name),
+  ];
+  const hosts = [...members.map(({ address }) => readHost(address)), ...others.map(({ address }) => address)];
+  const patterns = [...ids.map((id) => `${id}=`), ...hosts.flatMap((host) => [`=${host}:`, `=${host}.`])];
+  const grep = scriptText(['grep', '-cF', ...patterns.flatMap((pattern) => ['-e', pattern])]);
+  return [
+    'voters() { [ ! -r "$config" ] || tr -d " " <"$config" | grep "^server[.]" | grep -v :observer; }',
+    'named=$(voters | grep -vcF =0.0.0.0: || :)',
+    `known=$(voters | grep -vF =0.0.0.0: | ${grep} || :)`,
+    `[ "$(voters | wc -l)" -le ${members.length + others.length} ] && { [ $known = 0 ] || [ $known = $named ]; } || ` +
+      'fail "$config lists servers that vlog-dr does not know, and that may have the newest data. ' +
+      'Add them to metaStore.url and metaStore.members, each with its myid, and plan again. ' +
+      'If they are permanently lost, correct the server.N lines on every host instead, and paste this line again."',
+  ];
 }
 
 /**

@@ -92,13 +92,21 @@ describe.runIf(process.platform === 'linux')('a pasted line', () => {
     });
   });
 
-  test('for ZooKeeper refuses if the settings have more voters than the plan', async () => {
-    await put(
-      'zoo.cfg',
-      'dataDir=@/data\nserver.1=m1:1:2\nserver.2=m2:1:2\nserver.3=m3:1:2\nserver.4=m4:1:2:observer\n',
+  const others = [2, 3].map((myid) => ({ name: `server.${myid}`, address: `m${myid}.invalid` }));
+  test.each([
+    ['1=m1.invalid 2=m2.invalid 3=m3.invalid', false],
+    ['1=m1.invalid 2=renamed 3=m3.invalid 4=observer:1:2:observer', false],
+    ['7=a 8=b 9=c', false],
+    ['1=0.0.0.0 2=m2.invalid 3=m3.invalid', false],
+    ['1=m1.invalid 2=m2.invalid 3=m3.invalid 4=added', true],
+    ['1=m1.invalid 2=m2.invalid 4=replacement', true],
+    ['6=a 7=b 8=c 9=d', true],
+  ])('for ZooKeeper compares the servers %s with the known voters', async (servers, isRefused) => {
+    const lines = servers.split(' ').map((server) => `server.${server}:2888:3888\n`);
+    await put('zoo.cfg', `dataDir=@/data\n${lines.join('')}`);
+    expect(await paste('zookeeper', { otherVoters: others })).toEqual(
+      isRefused ? expect.stringContaining('servers that vlog-dr does not know') : '',
     );
-    expect(await paste('zookeeper', { voters: 2 })).toContain('servers that vlog-dr does not know');
-    expect(await paste('zookeeper', { voters: 3 })).toBe('');
   });
 
   test.each([
