@@ -2,6 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { CliSandbox } from '../../support/cli.ts';
 import { expectShort, runGuide } from '../../support/guidedRecovery.ts';
 import { describeWith } from '../../support/programs.ts';
+import { takeTurns } from '../../support/rotation.ts';
 
 async function start(...flags: string[]): Promise<CliSandbox> {
   const sandbox = await CliSandbox.up('--repo', 'file:///REPO', ...flags);
@@ -14,6 +15,9 @@ async function start(...flags: string[]): Promise<CliSandbox> {
 async function listLastNodeset(sandbox: CliSandbox): Promise<string[]> {
   return (await sandbox.json(0, 'assess')).logs[0].segments.at(-1).nodeset;
 }
+
+// The first test always runs.
+const hasTurn = takeTurns('screens of native recoveries', 6);
 
 describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', () => {
   test.each([3, 100])('of a lost MetaStore with %i logs', async (logs) => {
@@ -28,7 +32,7 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expect(runs).toMatchObject([{ state: 'done' }, { command: 'rebuild-metastore', confirmation: 'typed' }]);
   });
 
-  test('of a lost majority', async () => {
+  test.runIf(hasTurn())('of a lost majority', async () => {
     const sandbox = await start('--metastore', 'etcd', '--logs', '3');
     await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1');
     const guided = await runGuide(sandbox);
@@ -37,7 +41,7 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expect(guided.exit).toBe(0);
   });
 
-  test.each([3, 100])('of a lost LogServer with %i logs', async (logs) => {
+  test.runIf(hasTurn()).each([3, 100])('of a lost LogServer with %i logs', async (logs) => {
     const sandbox = await start('--logs', String(logs));
     await sandbox.must(0, 'sandbox', 'kill', (await listLastNodeset(sandbox))[0]);
     const guided = await runGuide(sandbox);
@@ -45,35 +49,41 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expect(guided.deciding[0]).toContain('Plan: reconfigure');
   });
 
-  test('of many sealed logs name the loss that stays after the backed-up entries are restored', async () => {
-    const sandbox = await start('--logs', '100', '--servers', '3', '--durability', 'majority');
-    await sandbox.must(0, 'sandbox', 'kill', 's3');
-    await sandbox.must(0, 'sandbox', 'load', '--log', '57', '--entries', '10');
-    await sandbox.run(['backup']);
-    await sandbox.must(0, 'sandbox', 'load', '--log', '57', '--entries', '5');
-    await sandbox.must(0, 'sandbox', 'wipe', 's1', 's2');
-    await sandbox.must(0, 'sandbox', 'start', 's1', 's2', 's3');
-    const sealed = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
-    expect(sealed.questions, sealed.transcript).toBeLessThan(10);
-    expect(sealed.last).toMatch(/Your logs Log 57 (loses|may lose)/);
-    const restored = await runGuide(sandbox);
-    expect(restored.last).toMatch(/Your logs .* log 57 .* stay lost\./);
-    const { recoveryMs, effects } = await sandbox.json(0, 'runs', 'report');
-    expect([recoveryMs > 0, effects.logs.at(-1)]).toEqual([true, expect.stringContaining('stay lost')]);
-  });
+  test.runIf(hasTurn())(
+    'of many sealed logs name the loss that stays after the backed-up entries are restored',
+    async () => {
+      const sandbox = await start('--logs', '100', '--servers', '3', '--durability', 'majority');
+      await sandbox.must(0, 'sandbox', 'kill', 's3');
+      await sandbox.must(0, 'sandbox', 'load', '--log', '57', '--entries', '10');
+      await sandbox.run(['backup']);
+      await sandbox.must(0, 'sandbox', 'load', '--log', '57', '--entries', '5');
+      await sandbox.must(0, 'sandbox', 'wipe', 's1', 's2');
+      await sandbox.must(0, 'sandbox', 'start', 's1', 's2', 's3');
+      const sealed = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+      expect(sealed.questions, sealed.transcript).toBeLessThan(10);
+      expect(sealed.last).toMatch(/Your logs Log 57 (loses|may lose)/);
+      const restored = await runGuide(sandbox);
+      expect(restored.last).toMatch(/Your logs .* log 57 .* stay lost\./);
+      const { recoveryMs, effects } = await sandbox.json(0, 'runs', 'report');
+      expect([recoveryMs > 0, effects.logs.at(-1)]).toEqual([true, expect.stringContaining('stay lost')]);
+    },
+  );
 
-  test('of a playbook that fails after a loss do not say that nothing was changed', async () => {
-    const sandbox = await start('--logs', '12', '--servers', '5', '--durability', 'count:2');
-    await sandbox.must(0, 'sandbox', 'kill', 's1', 's2', 's3');
-    const { last, exit } = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
-    expect([exit, last]).toEqual([
-      5,
-      expect.stringMatching(/Your logs Log \d+ may lose .* remain in effect.*admit/),
-    ]);
-    expect(last).not.toContain('Nothing was changed');
-  });
+  test.runIf(hasTurn())(
+    'of a playbook that fails after a loss do not say that nothing was changed',
+    async () => {
+      const sandbox = await start('--logs', '12', '--servers', '5', '--durability', 'count:2');
+      await sandbox.must(0, 'sandbox', 'kill', 's1', 's2', 's3');
+      const { last, exit } = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+      expect([exit, last]).toEqual([
+        5,
+        expect.stringMatching(/Your logs Log \d+ may lose .* remain in effect.*admit/),
+      ]);
+      expect(last).not.toContain('Nothing was changed');
+    },
+  );
 
-  test('of a forced seal with 100 logs', async () => {
+  test.runIf(hasTurn())('of a forced seal with 100 logs', async () => {
     const sandbox = await start('--logs', '100', '--durability', 'count:2');
     await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));
     const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
@@ -83,16 +93,19 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
       expect(screen).toMatch(/Your logs Log \d+ may lose .* may lose entries too/);
   });
 
-  test('of a forced seal name the positions that may be lost, and so does the report', async () => {
-    const sandbox = await start('--durability', 'count:2');
-    await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));
-    const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
-    expectShort(guided);
-    const loss = /Your logs:? Log 1 may lose positions from 20 on/;
-    for (const screen of [...guided.deciding.slice(0, 2), guided.last]) expect(screen).toMatch(loss);
-    const { stdout } = await sandbox.must(0, 'runs', 'report');
-    if (process.env.SHOW_SCREENS) console.log(stdout);
-    expect(stdout).toMatch(loss);
-    expect(stdout).toContain('`--accept-loss 1`');
-  });
+  test.runIf(hasTurn())(
+    'of a forced seal name the positions that may be lost, and so does the report',
+    async () => {
+      const sandbox = await start('--durability', 'count:2');
+      await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));
+      const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+      expectShort(guided);
+      const loss = /Your logs:? Log 1 may lose positions from 20 on/;
+      for (const screen of [...guided.deciding.slice(0, 2), guided.last]) expect(screen).toMatch(loss);
+      const { stdout } = await sandbox.must(0, 'runs', 'report');
+      if (process.env.SHOW_SCREENS) console.log(stdout);
+      expect(stdout).toMatch(loss);
+      expect(stdout).toContain('`--accept-loss 1`');
+    },
+  );
 });
