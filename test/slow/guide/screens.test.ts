@@ -16,11 +16,10 @@ async function listLastNodeset(sandbox: CliSandbox): Promise<string[]> {
   return (await sandbox.json(0, 'assess')).logs[0].segments.at(-1).nodeset;
 }
 
-// The first test always runs.
-const hasTurn = takeTurns('screens of native recoveries', 6);
+const hasTurn = takeTurns('screens of native recoveries', 7);
 
 describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', () => {
-  test.each([3, 100])('of a lost MetaStore with %i logs', async (logs) => {
+  test.each(hasTurn() ? [3, 100] : [3])('of a lost MetaStore with %i logs', async (logs) => {
     const sandbox = await start('--logs', String(logs));
     await sandbox.must(0, 'sandbox', 'lose-metastore');
     const guided = await runGuide(sandbox);

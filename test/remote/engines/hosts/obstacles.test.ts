@@ -141,34 +141,37 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await undo();
   });
 
-  test('the others serve without a host that is down, and a later run shows why its member fails', async () => {
-    await m3.crash();
-    const first = await run(cluster, FORCE);
-    expect([first.code, JSON.parse(first.stdout).postponed]).toEqual([3, ['m3']]);
-    expect(first.stdout).toMatch(/m3 .*Connection refused/);
-    expect(await cluster.members.get(m2, '/other')).toBe(other);
+  const hasTurn = takeTurns('recoveries on unusual hosts', 6);
 
-    await m3.boot();
-    await m3.run('systemctl stop etcd');
-    const undo = await append(m3, SETTINGS, 'ETCD_ELECTION_TIMEOUT=1');
-    expect((await run(cluster, FORCE)).code).toBe(5);
-    const { runs } = JSON.parse(await cluster.must('runs', 'list', '--json'));
-    const { runId } = runs.toSorted((a, b) => a.runId.localeCompare(b.runId)).at(-1);
-    // On a busy host, journald reads the output of a failed start only after the unit has ended.
-    await m3.run('systemctl reset-failed; systemctl kill --signal=STOP systemd-journald');
-    const resuming = run(cluster, ['runs', 'resume', runId, '--json']);
-    await until('the failed start', async () => (await m3.shell('systemctl is-failed etcd')).code === 0);
-    await m3.run('systemctl kill --signal=CONT systemd-journald');
-    const second = await resuming;
-    expect(JSON.parse(second.stdout).error.message).toMatch(/m3 to start.*exited.*election-timeout/);
-    await undo();
-    await cluster.must('runs', 'resume', runId);
-    await expectWhole();
-  });
+  test.runIf(hasTurn())(
+    'the others serve without a host that is down, and a later run shows why its member fails',
+    async () => {
+      await m3.crash();
+      const first = await run(cluster, FORCE);
+      expect([first.code, JSON.parse(first.stdout).postponed]).toEqual([3, ['m3']]);
+      expect(first.stdout).toMatch(/m3 .*Connection refused/);
+      expect(await cluster.members.get(m2, '/other')).toBe(other);
+
+      await m3.boot();
+      await m3.run('systemctl stop etcd');
+      const undo = await append(m3, SETTINGS, 'ETCD_ELECTION_TIMEOUT=1');
+      expect((await run(cluster, FORCE)).code).toBe(5);
+      const { runs } = JSON.parse(await cluster.must('runs', 'list', '--json'));
+      const { runId } = runs.toSorted((a, b) => a.runId.localeCompare(b.runId)).at(-1);
+      // On a busy host, journald reads the output of a failed start only after the unit has ended.
+      await m3.run('systemctl reset-failed; systemctl kill --signal=STOP systemd-journald');
+      const resuming = run(cluster, ['runs', 'resume', runId, '--json']);
+      await until('the failed start', async () => (await m3.shell('systemctl is-failed etcd')).code === 0);
+      await m3.run('systemctl kill --signal=CONT systemd-journald');
+      const second = await resuming;
+      expect(JSON.parse(second.stdout).error.message).toMatch(/m3 to start.*exited.*election-timeout/);
+      await undo();
+      await cluster.must('runs', 'resume', runId);
+      await expectWhole();
+    },
+  );
 
   // Each of the following tests starts with a whole cluster, and leaves one.
-  const hasTurn = takeTurns('recoveries on unusual hosts', 5);
-
   test.runIf(hasTurn())('the newest data is not left on a host that cannot be inspected', async () => {
     await m1.run('systemctl stop etcd');
     await until('a write without m1', () => cluster.members.put(m2, '/late', 'yes').then(() => true));

@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest';
 import type { Operator } from '../../../support/compat/build.ts';
 import { listWriters, startFixture } from '../../../support/compat/fixtures.ts';
 import { MEMBERS, type WrittenEntries } from '../../../support/compat/nativeArchives.ts';
+import { takeTurns } from '../../../support/rotation.ts';
 
 /** The repositories of native clusters that have lost all their disks. Each release wrote its own. */
 
@@ -27,33 +28,37 @@ test('the releases that introduced a format have a fixture of it', () => {
 });
 
 describe.each(listWriters('moments'))('the archive that %s wrote', (release) => {
-  test('restores the latest moment, from an open period of a restored cluster', async () => {
+  const hasTurn = takeTurns(`moments of ${release}`, 3);
+
+  test.runIf(hasTurn())('restores the latest moment, from an open period of a restored cluster', async () => {
     const { operator, written } = await start(release, 'moments');
     await expectRestored(operator, written, 'latest');
     await operator.run('backups verify');
   });
 
-  test('restores an early moment of the replaced cluster, with --append-first', async () => {
+  test.runIf(hasTurn())('restores an early moment of the replaced cluster, with --append-first', async () => {
     const { operator, written } = await start(release, 'moments');
     const time = Object.keys(written).find((to) => /^\d{4}-/.test(to));
     await expectRestored(operator, written, time, ' --append-first');
   });
 
-  test('restores a restore point of the replaced cluster', async () => {
+  test.runIf(hasTurn())('restores a restore point of the replaced cluster', async () => {
     const { operator, written } = await start(release, 'moments');
     await expectRestored(operator, written, 'before-the-loss');
   });
 });
 
 describe.each(listWriters('rotated-keys'))('the repository whose keys %s rotated', (release) => {
-  test('restores the entries from before and after the rotation', async () => {
+  const hasTurn = takeTurns(`rotated keys of ${release}`, 2);
+
+  test.runIf(hasTurn())('restores the entries from before and after the rotation', async () => {
     const { operator, written } = await start(release, 'rotated-keys');
     expect(await operator.json('keys list')).toMatchObject({ isSigned: true, unused: [] });
     await expectRestored(operator, written, 'latest');
     await operator.run('backups verify');
   });
 
-  test('restores a restore point that the revoked key has signed', async () => {
+  test.runIf(hasTurn())('restores a restore point that the revoked key has signed', async () => {
     const { operator, written } = await start(release, 'rotated-keys');
     await expectRestored(operator, written, 'before-the-rotation');
   });

@@ -7,12 +7,15 @@ import { Disk } from '../../../support/power/disk.ts';
 import { expectRecovered, RECOVERIES } from '../../../support/power/recoveries.ts';
 import { PoweredSite } from '../../../support/power/site.ts';
 import { describeWith } from '../../../support/programs.ts';
+import { takeTurns } from '../../../support/rotation.ts';
 
 let site: PoweredSite | undefined;
 afterEach(async () => {
   await site?.down();
   site = undefined;
 });
+
+const hasTurn = takeTurns('power cuts', 2 + RECOVERIES.length);
 
 describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cut', () => {
   test('loses a file that was not flushed, and keeps one that was', async ({ onTestFinished }) => {
@@ -28,7 +31,7 @@ describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cu
     expect(await readFile(join(disk.dir, 'unflushed'), 'utf8').catch(() => '')).not.toBe('kept');
   });
 
-  test('under load loses no acknowledged entry, and after a backup no object', async () => {
+  test.runIf(hasTurn())('under load loses no acknowledged entry, and after a backup no object', async () => {
     site = await PoweredSite.up('--metastore', 'file');
     for (const acknowledged of [200, 600, 1_000]) {
       await site.sandbox.startLoad('1').acknowledged(acknowledged);
@@ -41,7 +44,7 @@ describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cu
     await site.must('backups verify');
   });
 
-  test('after a seal leaves the loglet sealed', async () => {
+  test.runIf(hasTurn())('after a seal leaves the loglet sealed', async () => {
     site = await PoweredSite.up('--metastore', 'file');
     await site.append(40);
     await site.must('seal 1 --apply --yes');
@@ -52,12 +55,13 @@ describeWith(['tmpfs', 'mkfs.ext4', 'etcd', 'etcdctl', 'zookeeper'], 'a power cu
     await site.expectAcknowledged();
   });
 
-  test.each(RECOVERIES)('after $name undoes nothing', async (recovery) => {
-    site = await PoweredSite.up(...recovery.flags);
-    await site.append(40);
-    await recovery.cause(site);
-    await site.must(recovery.command);
-    await site.cutAndBoot();
-    await expectRecovered(site, recovery);
-  });
+  for (const recovery of RECOVERIES)
+    test.runIf(hasTurn())(`after ${recovery.name} undoes nothing`, async () => {
+      site = await PoweredSite.up(...recovery.flags);
+      await site.append(40);
+      await recovery.cause(site);
+      await site.must(recovery.command);
+      await site.cutAndBoot();
+      await expectRecovered(site, recovery);
+    });
 });
