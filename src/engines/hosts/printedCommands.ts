@@ -73,7 +73,7 @@ function withKubernetes(control: KubernetesControl, server: HostedServer): HostC
     where: `For pod ${podName(server)}`,
     stop: ['# the finalizer keeps the StatefulSet from replacing the pod', ...pod.stop],
     start: [pod.start],
-    offline: (script) => [...pod.createHelper(), pod.runInHelper(script), pod.deleteHelper],
+    offline: (script) => [...pod.createHelper(), pod.runInHelper(scriptText([script])), pod.deleteHelper],
     log: pod.log,
   };
 }

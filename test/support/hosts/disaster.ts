@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, readdir, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { cp, mkdir, readdir } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../src/connect.ts';
@@ -86,7 +86,7 @@ export async function copyByHand(
 
 /**
  * Runs a command as an operator who only obeys. Each block that it prints for a host is pasted into bash on
- * that host, after copying the file that the block names.
+ * that host, after copying the files that the block names.
  */
 export function runAndPaste(
   { lab, configFile }: Pick<NativeCluster, 'lab' | 'configFile'>,
@@ -121,17 +121,16 @@ export async function runWithOperator(
   return { code, signal, stdout, stderr };
 }
 
-export async function pasteBlock(host: Host, block: string): Promise<void> {
-  const [, file] = /copy (\S+) from this machine to the current directory/.exec(block) ?? [];
-  const [, directory] =
-    /copy the directory (\S+) from this machine to that host as \.\/recovered/.exec(block) ?? [];
+/** The files on the operator's machine that a block asks to copy to the host. */
+export function listCopies(block: string): string[] {
+  return block.match(/(?<=^ *# {3})\/\S+$/gm) ?? [];
+}
+
+/** `flags` are added to the command of the block. */
+export async function pasteBlock(host: Host, block: string, flags = ''): Promise<void> {
   await mkdir(host.path('/root'), { recursive: true });
-  if (file !== undefined) await cp(file, host.path('/root/recovered.db'));
-  if (directory !== undefined) {
-    await rm(host.path('/root/recovered'), { recursive: true, force: true });
-    await cp(directory, host.path('/root/recovered'), { recursive: true });
-  }
-  const { code, output } = await host.shell(block, 'bash');
+  for (const file of listCopies(block)) await cp(file, host.path(`/root/${basename(file)}`));
+  const { code, output } = await host.shell(`${block.trimEnd()} ${flags}`, 'bash');
   if (code !== 0) throw new Error(`The commands for ${host.name} failed:\n${block}\n${output}`);
 }
 

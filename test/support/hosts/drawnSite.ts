@@ -1,4 +1,4 @@
-import { writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFailed, onTestFinished } from 'vitest';
 import { parse, stringify } from 'yaml';
@@ -56,6 +56,8 @@ export async function checkIncident(incident: Incident): Promise<void> {
     await beginRecovery(site.members, main, habit, site.snapshot);
   }
   await site.configure(incident.control);
+  if (incident.control === 'driver' && isIntact(incident.fates[incident.main]))
+    await site.checkUninspected(main);
   const shown = oneLine(await (incident.isGuided ? site.guide() : site.force()));
   // Without access to the hosts, only the pasted command can see ZooKeeper's settings.
   if (unlisted !== undefined && !site.hasRefusedVoter)
@@ -201,6 +203,16 @@ class DrawnSite {
     return stdout;
   }
 
+  /** While the survivor's host cannot be inspected, no plan may give up its data without a consent for it. */
+  async checkUninspected(survivor: Host): Promise<void> {
+    const sudoers = await readFile(survivor.path('/etc/sudoers'), 'utf8');
+    await writeFile(survivor.path('/etc/sudoers'), `${sudoers}ops ALL=(ALL) !ALL\n`);
+    const { stdout } = await run(this, ['force-new-cluster', '--old-metastore-destroyed', '--json']);
+    const { decision = 'refuse', needs = [] } = JSON.parse(stdout);
+    if (decision !== 'refuse') expect(needs, stdout).toContain(`--set-aside ${survivor.name}`);
+    await writeFile(survivor.path('/etc/sudoers'), sudoers);
+  }
+
   /** Recovers with the command, and returns what it has shown. */
   async force(): Promise<string> {
     const { hasSnapshot, fates, habit, control } = this.#incident;
@@ -328,15 +340,16 @@ class DrawnSite {
     const hasUnseenData = index !== main && ['is stopped', 'is damaged'].includes(fates[index]);
     await pasteBlock(host, block).catch(async (error: Error) => {
       // The message quotes the commands before their output.
-      if (await this.#endStandalone(error.message.split(block).at(-1))) return await this.#paste(host, block);
-      if (/correct the server.N lines/.test(error.message.split(block).at(-1)) && habit !== undefined) {
+      const refusal = error.message.split(block).at(-1);
+      if (await this.#endStandalone(refusal)) return await this.#paste(host, block);
+      if (/correct the server.N lines/.test(refusal) && habit !== undefined) {
         this.hasRefusedVoter = true;
         await restoreServerLines(this.members, host);
-        return await pasteBlock(host, hasUnseenData ? `export SET_ASIDE=${host.name}\n${block}` : block);
+        return await pasteBlock(host, block, hasUnseenData ? `--set-aside ${host.name}` : '');
       }
-      const [consent] = /export SET_ASIDE=\w+(?= and paste)/.exec(error.message) ?? [];
+      const [consent] = /(?<=again with )--set-aside \w+/.exec(refusal) ?? [];
       if (consent === undefined || !hasUnseenData) throw error;
-      return pasteBlock(host, `${consent}\n${block}`);
+      return pasteBlock(host, block, consent);
     });
   }
 }

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { copyFile, mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { listCopies } from '../hosts/disaster.ts';
 import { type Host, until } from '../hosts/host.ts';
 import { Lab } from '../hosts/lab.ts';
 import { etcdMembers, type Members, zooKeeperMembers } from '../hosts/members.ts';
@@ -135,9 +136,7 @@ export class Site implements Desk {
   async paste(name: string, block: string): Promise<void> {
     // ZooKeeper's members are named after their ids.
     const host = this.host(name.replace(/^zk/, 'm'));
-    const [, path, copy = basename(path ?? '')] =
-      /(\S+) from this machine(?: to that host as \.\/(\w+))?/.exec(block) ?? [];
-    if (path !== undefined) await output('cp', ['-rT', this.admin.path(path), host.path(`/root/${copy}`)]);
+    for (const path of listCopies(block)) await output('cp', [this.admin.path(path), host.path('/root')]);
     const { code, output: printed } = await host.shell(block, 'bash');
     if (code !== 0) throw new Error(`The commands for ${name} failed: ${printed}`);
   }

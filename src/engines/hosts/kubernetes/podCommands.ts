@@ -14,6 +14,7 @@ export interface PodCommands {
   readonly commandLine: string;
   /** The helper is a copy of the pod and its first container, without the labels and probes. */
   createHelper(placement?: HelperPlacement): readonly string[];
+  /** `script` is a shell word. */
   runInHelper(script: string, inputFile?: string): string;
   readonly deleteHelper: string;
 }
@@ -52,8 +53,8 @@ export function podCommands(control: KubernetesControl, server: HostedServer): P
     ],
     runInHelper: (script, inputFile) =>
       inputFile === undefined
-        ? command('exec', helper, '--', 'sh', '-c', script)
-        : `${command('exec', '-i', helper, '--', 'sh', '-c', script)} < ${scriptText([inputFile])}`,
+        ? `${command('exec', helper, '--', 'sh', '-c')} ${script}`
+        : `${command('exec', '-i', helper, '--', 'sh', '-c')} ${script} < ${scriptText([inputFile])}`,
     deleteHelper: command('delete', 'pod', helper, '--now'),
   };
 }

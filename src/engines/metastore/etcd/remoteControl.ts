@@ -37,9 +37,8 @@ export class RemoteControl implements MemberControl {
       ...['--name', member.name, '--initial-advertise-peer-urls', member.peerUrl],
       ...['--initial-cluster', initialCluster(founders), '--initial-cluster-token', token],
     ];
-    const instruction = `copy ${file} from this machine to the current directory on that host`;
     return this.#replace(member, run, {
-      input: { path: file, instruction, copiedTo: 'recovered.db' },
+      input: file,
       check: ({ isLogDirUnknown }) => (isLogDirUnknown ? [REQUIRE_OWN_LOG] : []),
       prepare: ({ programDir = '/usr/local/bin' }) => [
         `PATH=$PATH:${scriptText([programDir])}`,

@@ -134,9 +134,9 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
     const expected = findExpectation(run, name);
     const isAsPlanned = expected.oldData === 'expendable' || hasData === (expected.oldData === 'copied');
     if (!isAsPlanned || layout.isLogDirUnknown)
-      await driver.runScript(server, `set -e; ${guardScript({ ...installation, expected })}`);
+      await driver.runScript(server, toLine(guardScript({ ...installation, expected })));
     await this.#stop(server);
-    await driver.transfer(server, `set -e; ${script}`, omitUndefined({ inputFile: data.input?.path }));
+    await driver.transfer(server, toLine(script), omitUndefined({ inputFile: data.input }));
     await driver.enable(server);
     if (layout.isAssumed) this.#assumedDirs.set(name, layout.dataDir);
     return hasData ? posix.join(layout.dataDir, `${product.stateDir}.${runId}.old`) : undefined;
@@ -210,4 +210,8 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
       }),
     };
   }
+}
+
+function toLine(commands: readonly string[]): string {
+  return ['set -e', ...commands].join('; ');
 }

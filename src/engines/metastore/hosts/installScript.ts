@@ -19,20 +19,20 @@ export interface Installation {
 }
 
 /**
- * Returns the POSIX shell script that gives a stopped member its new data. A driver runs it, or an operator
- * pastes it, so it is one line. It changes no setting and deletes no old file.
+ * Returns the POSIX shell commands that give a stopped member its new data. They can be joined by semicolons or by
+ * newlines. They change no setting and delete no old file.
  *
  * Everything happens inside the data directory, which may be a mount point. The last rename is the commit:
  * it brings in the new state together with a marker of this run. After an earlier interruption, the script starts
  * again from the beginning. A script that finds the marker does nothing, because the member may have voted
  * since, and must never lose its data again.
  */
-export async function installScript(installation: Installation): Promise<string> {
+export async function installScript(installation: Installation): Promise<string[]> {
   const { product, name, data, layout, owner } = installation;
   const { stateDir: state, logPattern } = product;
   const [member, marker] = [scriptText([name]), `${state}/recovered-$run`];
   return [
-    startScript(installation),
+    ...startScript(installation),
     'umask 022',
     `mkdir -p -m 700 "$data" ${LOGS}`,
     'cd "$data"',
@@ -45,7 +45,7 @@ export async function installScript(installation: Installation): Promise<string>
     'new=$run.new',
     'rm -rf $new',
     'mkdir -m 700 $new',
-    ...(data.input === undefined ? [] : await receiveInput(data.input.path)),
+    ...(data.input === undefined ? [] : await receiveInput(data.input)),
     ...data.prepare(layout),
     `echo ${member} >$new/${marker}`,
     `owner=${owner}`,
@@ -59,18 +59,18 @@ export async function installScript(installation: Installation): Promise<string>
     `mv $new/${state} .`,
     'rm -r $new',
     'sync . 2>/dev/null || sync',
-  ].join('; ');
+  ];
 }
 
 /** Returns the start of every script, which fails on the host of another member that this run has replaced. */
-export function startScript({ product, name, runId, directories }: Installation): string {
+export function startScript({ product, name, runId, directories }: Installation): string[] {
   return [
     `run=${runId}`,
     'fail() { echo "$*" >&2; exit 1; }',
     ...directories,
     `marker=$data/${product.stateDir}/recovered-$run`,
     `[ ! -e "$marker" ] || grep -qxF ${scriptText([name])} "$marker" || fail "this is the host of $(cat "$marker")"`,
-  ].join('; ');
+  ];
 }
 
 async function receiveInput(path: string): Promise<string[]> {

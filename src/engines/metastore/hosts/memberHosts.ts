@@ -6,8 +6,8 @@ import type { NewData } from './product.ts';
 
 /**
  * Acts on members that run on other machines. A member is replaced in three steps: stop its service, run
- * `installScript`, and enable and start the service. Either a driver carries them out, or they are printed for
- * the operator.
+ * `installScript`, and enable and start the service. Either a driver carries them out, or the operator
+ * runs a script.
  *
  * The service keeps its settings. etcd and ZooKeeper take their identity from their data, so the member comes
  * back into the new cluster after every reboot.
@@ -34,6 +34,8 @@ export interface MemberHosts {
 
 export interface HostRun {
   readonly runId: string;
+  /** The run's directory on this machine. */
+  readonly dir: string;
   readonly expected?: Expectations | undefined;
 }
 

@@ -1,28 +1,26 @@
-import type { DockerControl, KubernetesControl, SystemdControl } from '../../../config/config.ts';
-import { scriptText } from '../../../core/commandLine.ts';
+import { basename, join } from 'node:path';
+import { shellText } from '../../../core/commandLine.ts';
 import { omitUndefined } from '../../../core/compare.ts';
 import { listOf } from '../../../core/text.ts';
+import { replaceFileAt } from '../../../system/files.ts';
 import type { Reporter } from '../../../system/ports.ts';
 import { containerName } from '../../hosts/docker.ts';
-import { defineHelper } from '../../hosts/dockerMember.ts';
 import type { HostedServer } from '../../hosts/driver.ts';
-import { podCommands } from '../../hosts/kubernetes/podCommands.ts';
 import { podName } from '../../hosts/kubernetes/pods.ts';
 import { commandsFor } from '../../hosts/printedCommands.ts';
 import { serverHost } from '../../hosts/runner.ts';
 import { unitCommand } from '../../hosts/systemd.ts';
 import type { Expectation, MemberHost } from '../admin.ts';
-import { type Guard, guardScript } from './guardScript.ts';
-import { checkInput, checkMounts, guessOwner, installScript } from './installScript.ts';
+import type { Guard } from './guardScript.ts';
+import { checkInput, checkMounts, guessOwner } from './installScript.ts';
 import { findExpectation, findMember, type HostRun, type MemberHosts } from './memberHosts.ts';
+import { operatorScript, type PrintedControl } from './operatorScript.ts';
 import type { MemberProduct, NewData } from './product.ts';
 
 /** The operator needs time to read the instructions, reach the hosts and copy files. */
 const PATIENCE_MS = 60 * 60_000;
 
-type PrintedControl = SystemdControl | DockerControl | KubernetesControl;
-
-/** Prints the commands that replace a member. The caller waits until it sees their effect. */
+/** Writes a script that replaces a member, and asks the operator to run it. The caller waits for its effect. */
 export class PrintedHosts<Member extends { readonly name: string }> implements MemberHosts {
   readonly controlledBy = 'operator';
   readonly #control: PrintedControl;
@@ -71,26 +69,26 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       owner: guessOwner(user, product.account),
       expected: findExpectation(run, name),
       checks: await this.#listChecks(member, data, findExpectation(run, name)),
-      isPasted: true,
+      isByHand: true,
     };
-    const script = await installScript(installation);
-    const remarks = [
-      `Stop ${name}, rename its old data to ${product.stateDir}.${runId}.old, install the new data, and start it.`,
+    const script = join(run.dir, `replace-${name}-${runId}.sh`);
+    await replaceFileAt(script, await operatorScript(control, server, installation));
+    // `kubectl` runs on this machine.
+    const copies = control.kind === 'kubernetes' ? [] : listOf(script, data.input);
+    const remarks = listOf(
+      `The script checks the host, stops ${name}, renames its old data to ${product.stateDir}.${runId}.old,`,
+      `installs the new data, and starts ${name}. It is safe to run it again.`,
       ...data.remarks,
-      // Without line editing, a terminal cuts a line off after 4,095 characters.
-      'Use bash, because the line is long. It is safe to run these commands again.',
-    ].map((remark) => `# ${remark}`);
-    const lines =
-      control.kind === 'systemd'
-        ? withSystemd(control, server, script, installation)
-        : control.kind === 'docker'
-          ? withDocker(control, server, script, installation)
-          : withKubernetes(control, server, script, installation);
-    const where = control.kind === 'systemd' && !control.userUnit ? ', as root' : '';
+      copies.length > 0 && 'First, copy from this machine to the current directory on that host:',
+      ...copies.map((path) => `  ${shellText([path])}`),
+    );
+    const account = control.kind === 'systemd' && !control.userUnit ? ', as root' : '';
     this.#reporter.note(
-      [`${commandsFor(control, server).where} (${server.address})${where}:`, ...remarks, ...lines].join(
-        '\n    ',
-      ),
+      [
+        `${commandsFor(control, server).where} (${server.address})${account}:`,
+        ...remarks.map((remark) => `# ${remark}`),
+        shellText(['sh', copies.length > 0 ? basename(script) : script]),
+      ].join('\n    '),
     );
   }
 
@@ -106,25 +104,17 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
       checkMounts(product.stateDir),
       ...(input === undefined ? [] : product.toolChecks),
     ];
-    if (control.kind !== 'systemd')
-      return listOf(
-        ...DESCRIBE_CONTAINER,
-        ...checks,
-        ...CHECK_VOLUMES,
-        control.kind === 'docker' && input !== undefined && (await checkInput(input.path, '&0')),
-      );
-    return [
-      ...describeUnit(unitCommand(control, product.locate(member))('show')),
-      ...checks,
-      ...(input === undefined ? [] : [await checkInput(input.path, input.copiedTo)]),
-    ];
+    const checkCopy = control.kind !== 'kubernetes' && input !== undefined && (await checkInput(input, '&0'));
+    return control.kind === 'systemd'
+      ? listOf(...describeUnit(unitCommand(control, product.locate(member))('show')), ...checks, checkCopy)
+      : listOf(...DESCRIBE_CONTAINER, ...checks, ...CHECK_VOLUMES, checkCopy);
   }
 
   patience(name: string): ReturnType<MemberHosts['patience']> {
     const { log } = commandsFor(this.#control, this.#product.locate(findMember(this.#members, name)));
     return {
       forMs: PATIENCE_MS,
-      advice: `If you have run the commands for ${name}, \`${log}\` shows its errors.`,
+      advice: `If you have run the script for ${name}, \`${log}\` shows its errors.`,
     };
   }
 }
@@ -156,62 +146,3 @@ const CHECK_VOLUMES = [
   'done',
   'done',
 ];
-
-/** A shell continues with the next pasted line after an error, so the commands form a single line. */
-function withSystemd(
-  control: SystemdControl,
-  server: HostedServer,
-  script: string,
-  installation: Guard,
-): string[] {
-  const { input } = installation.data;
-  const unit = unitCommand(control, server);
-  const install = scriptText(['sh', '-ec', script]) + (input === undefined ? '' : ` <${input.copiedTo}`);
-  // A service that has failed repeatedly cannot be started until it is reset.
-  const start = `{ ${unit('start', '--no-block')} || { ${unit('reset-failed')} && ${unit('start', '--no-block')}; }; }`;
-  const guard = scriptText(['sh', '-ec', guardScript(installation)]);
-  const commands = [guard, unit('stop'), install, unit('enable'), start].join(' && ');
-  return input === undefined ? [commands] : [`# First, ${input.instruction}.`, commands];
-}
-
-function withDocker(control: DockerControl, server: HostedServer, script: string, guard: Guard): string[] {
-  const { input } = guard.data;
-  const file = input?.copiedTo ?? '/dev/null';
-  const container = scriptText([containerName(server)]);
-  const inspect = (template: string): string => `docker container inspect -f '${template}' ${container}`;
-  // The other variables may hold secrets, which must not appear in a command line.
-  const paths = `${inspect('{{range .Config.Env}}{{println .}}{{end}}')} | grep -E '^[A-Z_]*_(DIR|FILE|FORCE_NEW_CLUSTER)='`;
-  const checks = [
-    ...(guard.checks ?? []),
-    '[ "$3" = false ] || fail "stopping would delete this container (--rm)"',
-  ];
-  const check = `set -e; command_line=$1; SET_ASIDE=$2; ${guardScript({ ...guard, checks })}`;
-  const commands = [
-    `${scriptText(['helper', check])} "$(${paths}; ${inspect('{{join .Args " "}}')})" "$SET_ASIDE" ` +
-      `"$(${inspect('{{.HostConfig.AutoRemove}}')})" <${file}`,
-    `docker stop -t 0 ${container}`,
-    `${scriptText(['helper', `set -e; ${script}`])} <${file}`,
-    `docker start ${container}`,
-  ];
-  const line = `(${defineHelper(control, server)}; ${commands.join(' && ')})`;
-  return input === undefined ? [line] : [`# First, ${input.instruction}.`, line];
-}
-
-/** The helper pod shares the member's node, because most volumes can be attached to only one node. */
-function withKubernetes(
-  control: KubernetesControl,
-  server: HostedServer,
-  script: string,
-  guard: Guard,
-): string[] {
-  const pod = podCommands(control, server);
-  const check = `set -e; command_line=$1; SET_ASIDE=$2; ${guardScript(guard)}`;
-  const commands = [
-    ...pod.createHelper('same node'),
-    `${pod.runInHelper(check)} sh ${pod.commandLine} "$SET_ASIDE"`,
-    ...pod.stop,
-    pod.runInHelper(`set -e; ${script}`, guard.data.input?.path),
-    pod.start,
-  ];
-  return [`(${scriptText(['trap', pod.deleteHelper, 'EXIT'])}; ${commands.join(' && ')})`];
-}

@@ -85,12 +85,7 @@ export interface MemberProduct<Member> {
 /** The data with which a member of the new cluster starts. */
 export interface NewData {
   /** A file on this machine that the host needs. The script finds it at `$input`. */
-  readonly input?: {
-    readonly path: string;
-    /** How an operator brings the file to the host. Afterwards it is at `copiedTo`. */
-    readonly instruction: string;
-    readonly copiedTo: string;
-  };
+  readonly input?: string;
   /** Shell lines that fail if the host cannot take this data. They run after `findData`, and change nothing. */
   check?(layout: Partial<MemberLayout>): readonly string[];
   /** Shell lines that create the product's `stateDir` in the directory `$new`. They change nothing else. */

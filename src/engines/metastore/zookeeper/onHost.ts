@@ -71,8 +71,8 @@ function checkSettings(
 }
 
 /**
- * Another voter would join the new ensemble, and drop data that only it has. If no line has a known id or host, the
- * ensemble names its hosts differently, and only their number can be compared.
+ * Another voter would join the new ensemble, and drop data that only it has. It may have replaced a known one, so
+ * each line must have a known id or host.
  */
 function checkVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
   const ids = [
@@ -86,10 +86,10 @@ function checkVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): s
     'voters() { [ ! -r "$config" ] || tr -d " " <"$config" | grep "^server[.]" | grep -v :observer; }',
     'named=$(voters | grep -vcF =0.0.0.0: || :)',
     `known=$(voters | grep -vF =0.0.0.0: | ${grep} || :)`,
-    `[ "$(voters | wc -l)" -le ${members.length + others.length} ] && { [ $known = 0 ] || [ $known = $named ]; } || ` +
+    `[ "$(voters | wc -l)" -le ${members.length + others.length} ] && [ $known = $named ] || ` +
       'fail "$config lists servers that vlog-dr does not know, and that may have the newest data. ' +
-      'Add them to metaStore.url and metaStore.members, each with its myid, and plan again. ' +
-      'If they are permanently lost, correct the server.N lines on every host instead, and paste this line again."',
+      'List every server in metaStore.url and metaStore.members, each with its myid, and plan again. ' +
+      'If they are permanently lost, correct the server.N lines on every host instead, and run this script again."',
   ];
 }
 
@@ -203,13 +203,7 @@ export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | u
     `grep -qsx "[[:space:]]*[0-9][0-9]*[[:space:]]*" "$data/myid" || { id=${id}; ` +
     `[ "$id" -gt 0 ] 2>/dev/null || fail "set the myid of this member"; ${command}; }`;
   return {
-    ...(snapshot && {
-      input: {
-        path: snapshot.path,
-        instruction: `copy the directory ${posix.dirname(snapshot.path)} from this machine to that host as ./recovered`,
-        copiedTo: `recovered/${snapshot.name}`,
-      },
-    }),
+    ...(snapshot && { input: snapshot.path }),
     check: ({ myid }) => listOf(hasPeers && unlessStored(myid ?? lookUp, ':')),
     prepare: ({ myid }) =>
       listOf(
@@ -222,7 +216,9 @@ export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | u
     finish: () => ['[ ! -e $new/myid ] || { aside myid; mv $new/myid .; }'],
     remarks:
       dataLogDir === undefined
-        ? [`Its dataLogDir is read from ${configFile}. If it uses another file, change that path below.`]
+        ? [
+            `Its dataLogDir is read from ${configFile}. If it uses another file, change that path in the script.`,
+          ]
         : [],
   };
 }

@@ -28,11 +28,11 @@ beforeEach(async () => {
 });
 afterEach(() => rm(dir, { recursive: true }));
 
-/** Returns the error of the printed line, after checking that only a successful line has stopped the member. */
+/** Returns the error of the printed command, after checking that only a successful one has stopped the member. */
 async function paste(
   name: keyof typeof PRODUCTS,
   expected: Partial<Expectation> = {},
-  before = '',
+  flags = '',
 ): Promise<string> {
   const product = PRODUCTS[name];
   const addresses = { clientUrl: 'http://m1.invalid:2379', address: 'm1.invalid:2181' };
@@ -53,8 +53,11 @@ async function paste(
   );
   const data = { prepare: () => [`mkdir $new/${product.stateDir}`], finish: () => [], remarks: [] };
   const expectation: Expectation = { oldData: 'unexpected', digests: [], ...expected };
-  await hosts.replace('m1', data, { runId: 'RUN', expected: new Map([['m1', expectation]]) });
-  const { status, stderr } = spawnSync('sh', ['-c', `${before}\n${notes[0].split('\n').at(-1)}`], {
+  await hosts.replace('m1', data, { runId: 'RUN', dir, expected: new Map([['m1', expectation]]) });
+  const command = notes[0].split('\n').at(-1);
+  expect(command).toBe('    sh replace-m1-RUN.sh');
+  const { status, stderr } = spawnSync('sh', ['-c', `${command} ${flags}`], {
+    cwd: dir,
     env: { PATH: `${dir}/bin:${process.env.PATH}` },
     encoding: 'utf8',
   });
@@ -62,7 +65,7 @@ async function paste(
   return status === 0 ? '' : stderr || 'it failed silently';
 }
 
-describe.runIf(process.platform === 'linux')('a pasted line', () => {
+describe.runIf(process.platform === 'linux')('the script for an operator', () => {
   describe.each([
     ['etcd', 'data/member/snap/db', 'data/member/wal/0.wal'],
     ['zookeeper', 'data/version-2/log.f00000001', 'data/version-2/log.1000000001'],
@@ -74,9 +77,9 @@ describe.runIf(process.platform === 'linux')('a pasted line', () => {
 
     test('sets unknown data aside only with the consent that it names', async () => {
       await put(newestFile, 'x'.repeat(1_000));
-      const [consent] = /export \S+/.exec(await paste(product, {}, 'export SET_ASIDE=m2')) ?? [];
-      expect(consent).toBe('export SET_ASIDE=m1');
-      expect(await paste(product, {}, consent)).toBe('');
+      expect(await paste(product)).toContain('run this script again with --set-aside m1.');
+      expect(await paste(product, {}, '--set-aside m2')).toContain('usage:');
+      expect(await paste(product, {}, '--set-aside m1')).toBe('');
       expect(await paste(product)).toBe('');
     });
 
@@ -96,7 +99,7 @@ describe.runIf(process.platform === 'linux')('a pasted line', () => {
   test.each([
     ['1=m1.invalid 2=m2.invalid 3=m3.invalid', false],
     ['1=m1.invalid 2=renamed 3=m3.invalid 4=observer:1:2:observer', false],
-    ['7=a 8=b 9=c', false],
+    ['7=a 8=b 9=c', true],
     ['1=0.0.0.0 2=m2.invalid 3=m3.invalid', false],
     ['1=m1.invalid 2=m2.invalid 3=m3.invalid 4=added', true],
     ['1=m1.invalid 2=m2.invalid 4=replacement', true],

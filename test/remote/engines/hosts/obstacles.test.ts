@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { replyHttp } from '../../../support/answers/proxies.ts';
-import { FORCE, pasteBlock, run, runAndPaste } from '../../../support/hosts/disaster.ts';
+import { FORCE, listCopies, pasteBlock, run, runAndPaste } from '../../../support/hosts/disaster.ts';
 import { type Host, until } from '../../../support/hosts/host.ts';
 import { Lab } from '../../../support/hosts/lab.ts';
 import { NativeCluster } from '../../../support/hosts/nativeCluster.ts';
@@ -266,6 +266,9 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
       const { code, stderr } = await runAndPaste(cluster, [m1, m2, m3], force, async (host, block) => {
         if (host === m1) {
           const old = await inode(m1);
+          const [script] = listCopies(block);
+          await m1.write(`/root/${basename(script)}`, await readFile(script));
+          expect((await m1.shell(block, 'bash')).output).toContain('Copy recovered.db into');
           await m1.write('/root/recovered.db', 'from an earlier recovery');
           expect((await m1.shell(block, 'bash')).output).toContain('this is not the file of run');
           expect([await inode(m1), await m1.run('systemctl is-active etcd')]).toEqual([old, 'active']);

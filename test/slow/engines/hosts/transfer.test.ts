@@ -114,7 +114,7 @@ describe('the script that installs new data', () => {
       directories,
       owner: '',
     });
-    execFileSync('sh', ['-ec', script], { env: { ...process.env, ...env }, stdio: 'pipe' });
+    execFileSync('sh', ['-ec', script.join('; ')], { env: { ...process.env, ...env }, stdio: 'pipe' });
   }
   const read = (path: string) => readFile(join(dir, path), 'utf8');
 

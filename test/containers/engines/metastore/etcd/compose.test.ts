@@ -3,6 +3,7 @@ import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ComposeProject } from '../../../../support/containers/compose.ts';
+import { listCopies } from '../../../../support/hosts/disaster.ts';
 import { describeWith } from '../../../../support/programs.ts';
 
 const COMPOSE_FILE = new URL('../../../../../deploy/compose.yaml', import.meta.url);
@@ -136,10 +137,9 @@ describeWith('docker', 'force-new-cluster in its own image, on an etcd whose ima
     const pasted: Promise<string>[] = [];
     let fetching = Promise.resolve('');
     const { code, stdout, stderr } = await dr.run(vlogDr(FORCE), (line) => {
-      const [, file] = /# First, copy (\S+) from this machine/.exec(line) ?? [];
-      if (file !== undefined)
-        fetching = fetching.then(() => site.must(`docker cp operator:${file} recovered.db`));
-      if (!line.trim().startsWith('(helper()')) return;
+      for (const file of listCopies(line))
+        fetching = fetching.then(() => site.must(`docker cp operator:${file} .`));
+      if (!line.trim().startsWith('sh replace-')) return;
       const pasting = fetching.then(() => site.must(line));
       pasted.push(pasting);
       fetching = pasting;
