@@ -133,7 +133,11 @@ steps:
     id: repair
     phase: reconstitution
     title: Restore the number of copies
-    when: { finding: [SEGMENT_UNDER_REPLICATED, SEGMENT_ONLY_IN_REPOSITORY] }
+    # The copies of an unreachable server are replaced by another playbook, which asks first.
+    when:
+      any:
+        - { finding: SEGMENT_ONLY_IN_REPOSITORY }
+        - { finding: SEGMENT_UNDER_REPLICATED, not: { finding: SERVER_UNREACHABLE } }
     why: The segments that were on the unreachable servers now have fewer copies than their policy requires.
     command: repair
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }

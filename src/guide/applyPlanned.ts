@@ -3,10 +3,13 @@ import { DrError, refusal } from '../core/errors.ts';
 import { hasWork } from '../plans/plan.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
+import { TOGETHER } from './context.ts';
 import { DecidingScreen } from './decision.ts';
 import type { RunStep } from './format.ts';
 import { Interview } from './interview.ts';
 import { commandText, describePlan, stepExplained } from './text.ts';
+
+const MOST_WORDS = 12;
 
 /** Whether anything may have been changed by this step. */
 export async function hasBegun({ runner, progress }: Context, step: RunStep): Promise<boolean> {
@@ -54,8 +57,9 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
   for (;;) {
     const accepted = progress.consents(step.id, item).flatMap(toArguments);
     const work = { item, command: [...command, ...interview.inputArguments, ...accepted] };
-    // The operator has just typed the consents that a repeated command adds.
-    if (!isRepeated) runner.say(commandText(runner.commandLine(work.command)));
+    // The operator has just typed the consents that a repeated command adds. The plan sums up a long list of logs.
+    const hasLongList = item === TOGETHER && command.length > MOST_WORDS;
+    if (!isRepeated && !hasLongList) runner.say(commandText(runner.commandLine(work.command)));
     isRepeated = false;
     const made = await tryPlan(context, step, work, interview);
     if (made === undefined) continue;

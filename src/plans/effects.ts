@@ -1,9 +1,10 @@
 import { z } from 'zod';
 import type { Frozen } from '../core/codec/common.ts';
 import { consentFlags } from '../core/commandLine.ts';
+import { grouped } from '../core/compare.ts';
 import type { Consents } from '../core/consent.ts';
 import type { Interval } from '../core/ids.ts';
-import { capital, folded, listOf, logsText, momentText, ranges } from '../core/text.ts';
+import { capital, folded, inflect, listOf, logsText, momentText, ranges } from '../core/text.ts';
 
 const sentences = z.array(z.string());
 
@@ -133,15 +134,21 @@ export function describeLostPositions(
   const sorted = logs.toSorted((a, b) => rank(a) - rank(b));
   const losses = sorted.flatMap(({ logId, loss: { lost, possiblyLost = [] } }) =>
     listOf(
-      lost.length > 0 && `log ${logId} loses positions ${shortRanges(lost)}`,
-      possiblyLost.length > 0 && `log ${logId} may lose positions ${shortRanges(possiblyLost)}`,
-    ).map((text) => ({ logId, text })),
+      lost.length > 0 && { logId, isCertain: true, positions: shortRanges(lost) },
+      possiblyLost.length > 0 && { logId, isCertain: false, positions: shortRanges(possiblyLost) },
+    ),
   );
   if (losses.length === 0) return undefined;
-  const others = [...new Set(losses.slice(MOST_LISTED).map(({ logId }) => logId))];
+  const groups = [...grouped(losses, ({ isCertain, positions }) => `${isCertain} ${positions}`).values()];
+  const nameLogs = (some: typeof losses): string => logsText(some.map(({ logId }) => logId));
+  const others = groups.slice(MOST_LISTED).flat();
   const parts = listOf(
-    ...losses.slice(0, MOST_LISTED).map(({ text }) => text),
-    others.length > 0 && `${logsText(others)} may lose entries too`,
+    ...groups.slice(0, MOST_LISTED).map((group) => {
+      const [first] = group;
+      const verb = first?.isCertain ? inflect(group.length, 'loses', 'lose') : 'may lose';
+      return `${nameLogs(group)} ${verb} positions ${first?.positions}`;
+    }),
+    others.length > 0 && `${nameLogs(others)} may lose entries too`,
   );
   return `${capital(parts.join('; '))}.`;
 }

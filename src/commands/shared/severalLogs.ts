@@ -43,7 +43,8 @@ export function requireLogNames(names: readonly string[], options: Options<'seal
 /** A command that can be given several logs. */
 export interface LogCommand<P extends LogPlan, Result = unknown> extends NativePlanKind<P> {
   readonly command: SeveralLogsPlan['command'];
-  summary(plan: P): string;
+  /** `isBrief` leaves out what the effects say. */
+  summary(plan: P, isBrief?: boolean): string;
   /** What applying these plans gives up. */
   describeEffects(plans: readonly P[]): Effects;
   readonly steps: (plan: Draft<P>) => Procedure<Applying<P>, Result>;
@@ -259,9 +260,13 @@ export function summarizeLogPlans<P extends LogPlan>(
 ): PlanSummary {
   // A plan that only lacks its consents must show what they would give up.
   const wanted = plans.filter((plan) => hasWork(plan) || missingFlags(plan).length > 0);
+  const summaries = wanted.map((plan) => ({ logId: plan.logId, text: verb.summary(plan, true) }));
+  const texts = [...new Set(summaries.map(({ text }) => text))];
   const situation = [
     `Plan: ${verb.command} ${logsText(wanted.map(({ logId }) => logId))}.`,
-    ...abridge(byLogs(wanted.map((plan) => ({ logId: plan.logId, text: verb.summary(plan) }))), false),
+    ...(texts.length === 1 && wanted.length > 1
+      ? texts.map((text) => `Each log: ${text}`)
+      : abridge(byLogs(summaries), false)),
   ];
   // The summary and the effects say this once for all logs.
   const problems = whole.problems.filter((one) => !/^Loglet \w+ cannot be sealed, because some/.test(one));

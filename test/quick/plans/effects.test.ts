@@ -26,11 +26,25 @@ test('lists the first losses, and counts the others', () => {
     'Log 2 loses positions 5 to 9; log 2 may lose positions from 20 on. This is NOT PROVEN for log 2, so more may be lost.',
   );
   const many = Array.from({ length: 100 }, (_, id) => ({ ...damaged, logId: `orders-${id}` }));
-  const rows = effectsText({ logs: describeRebuiltLogs(many as never) });
-  expect(rows.join(' ').replace(/\s+/g, ' ')).toMatch(/; 99 logs \(.*\) may lose entries too\./);
+  expect(describe(...many)).toMatch(
+    /^100 logs \(.*\) lose positions 5 to 9; 100 logs \(.*\) may lose positions from 20 on\./,
+  );
+  const different = many.map((log, id) => ({ ...log, loss: { lost: [{ from: 0n, to: BigInt(id + 1) }] } }));
+  const rows = effectsText({ logs: describeRebuiltLogs(different as never) });
+  expect(rows.join(' ').replace(/\s+/g, ' ')).toMatch(/; 97 logs \(.*\) may lose entries too\./);
   expect(rows.length).toBeLessThanOrEqual(8);
   const open = many.map((log) => ({ ...log, loss: { lost: [], possiblyLost: [{ from: 0n }] } }));
-  expect(describe(...open, { ...open[0], logId: 'short', restorableTo: 9n })).toMatch(/^Log short may lose/);
+  expect(describe(...open, { ...open[0], logId: 'short', restorableTo: 9n })).toMatch(
+    /^101 logs .* may lose/,
+  );
+  expect(
+    describe(...open, {
+      ...whole,
+      logId: 'short',
+      restorableTo: 9n,
+      loss: { lost: [], possiblyLost: [{ from: 4n }] },
+    }),
+  ).toMatch(/^Log short may lose/);
 });
 
 test('repeats only the consents that the plan uses', () => {

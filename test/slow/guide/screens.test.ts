@@ -86,10 +86,10 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     const sandbox = await start('--logs', '100', '--durability', 'count:2');
     await sandbox.must(0, 'sandbox', 'kill', ...(await listLastNodeset(sandbox)).slice(0, 2));
     const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
-    expect(guided.questions, guided.transcript).toBeLessThanOrEqual(4);
+    expectShort(guided);
     expect(guided.deciding[0]).toContain('Plan: seal');
     for (const screen of [...guided.deciding.slice(0, 2), guided.last])
-      expect(screen).toMatch(/Your logs Log \d+ may lose .* may lose entries too/);
+      expect(screen).toMatch(/Your logs Log 1 may lose positions from 20 on; \d+ logs .* from 0 on\./);
   });
 
   test.runIf(hasTurn())(

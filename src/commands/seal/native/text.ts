@@ -57,13 +57,13 @@ export function sealedText(plan: SealPlan, step: SealStep): string {
 }
 
 /** One line for a plan of several logs. Logs with the same plan share the line. */
-export function sealSummary(plan: SealPlan): string {
+export function sealSummary(plan: SealPlan, isBrief = false): string {
   const { sealable, decision, problems, wouldSettle, tail, needs, gaps } = plan;
   const below = gaps === undefined ? '' : `${gapsText(gaps)}, and `;
   if (!sealable)
     return (
-      `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)} ` +
-      `Without them the log ends at ${tail}. POSSIBLY LOST: ${below}from ${tail} on.`
+      `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)}` +
+      (isBrief ? '' : ` Without them the log ends at ${tail}. POSSIBLY LOST: ${below}from ${tail} on.`)
     );
   if (decision === 'apply' && needs.length > 0) return problems.join(' ');
   return decision === 'apply' ? 'can be sealed without loss.' : `NOT CHANGED. ${problems.join(' ')}`;
