@@ -70,3 +70,12 @@ export async function restoreDisks(
   else await edit('vlog-dr.yaml', (text) => stringify({ ...parse(text), repository: undefined }));
   return await RestateSandbox.open(cli, ledger);
 }
+
+/** Writes a copy of the configuration that lacks one node, and returns its path. */
+export async function writeConfigWithout(sandbox: RestateSandbox, name: string): Promise<string> {
+  const config = parse(await sandbox.cli.text('vlog-dr.yaml'));
+  const nodes = config.nodes.filter((node) => node.name !== name);
+  const addresses = nodes.map(({ address }) => address);
+  await writeFile(sandbox.cli.file('outdated.yaml'), stringify({ ...config, nodes, addresses }));
+  return sandbox.cli.file('outdated.yaml');
+}

@@ -37,7 +37,8 @@ export class Operator {
   readonly #history: History;
   readonly #stated: string[] = [];
 
-  constructor(sandbox: RestateSandbox, history: History) {
+  constructor(sandbox: RestateSandbox, history: History, config?: string) {
+    if (config !== undefined) this.#stated.push('--config', config);
     this.#sandbox = sandbox;
     this.#history = history;
   }

@@ -5,7 +5,7 @@ import { checkBank } from '../../../../src/lab/sandbox/restate/bank/check.ts';
 import type { SandboxStatus } from '../../../../src/lab/sandbox/results.ts';
 import type { CliResult } from '../../cli.ts';
 import { eventually, type RestateSandbox } from '../../restate.ts';
-import { type History, readHistory, restoreDisks } from './disks.ts';
+import { type History, readHistory, restoreDisks, writeConfigWithout } from './disks.ts';
 import { buildCommand, isAboutLog, Operator, parseReport, REBUILD, type Report } from './operator.ts';
 import { findCutShort, findMisplaced } from './oracle.ts';
 import type { Recovery } from './scenario.ts';
@@ -34,7 +34,12 @@ export async function recoverAndJudge(disks: string, recovery: Recovery): Promis
   };
   try {
     await startWithoutMetadata(sandbox, recovery);
-    const result = await recover(sandbox, new Operator(sandbox, history), buildCommand(recovery, disks), row);
+    const config = recovery.isUnlisted ? await writeConfigWithout(sandbox, recovery.down) : undefined;
+    const operator = new Operator(sandbox, history, config);
+    const command = buildCommand(recovery, disks);
+    if (recovery.isUnlisted)
+      expect((await operator.plan(command)).needs).toContain('--accept-unproven cluster');
+    const result = await recover(sandbox, operator, command, row);
     await judge(sandbox, history, recovery, result, row);
   } catch (error) {
     row.failure = messageOf(error).slice(0, 200);
@@ -95,7 +100,7 @@ function listReasons({ logs }: Report): string[] {
 async function judge(
   sandbox: RestateSandbox,
   { truth }: History,
-  { down, older }: Recovery,
+  { down, older, isUnlisted }: Recovery,
   result: CliResult,
   row: Row,
 ) {
@@ -116,12 +121,21 @@ async function judge(
     // Older disks may have lost the records that were before an end.
     if (chains && older === undefined)
       expect(findMisplaced(decided, chains), 'wrong LSNs in decided logs').toEqual([]);
-    row.faults = await findFaults(sandbox, down).catch((error) => [messageOf(error)]);
+    if (!isUnlisted) row.faults = await findFaults(sandbox, down).catch((error) => [messageOf(error)]);
     return;
   }
   expect(misplaced, 'wrong LSNs without a consent').toEqual([]);
   expect(findCutShort(logs, chains), 'copied records that were left out').toEqual([]);
   expect([0, 3], result.stdout + result.stderr).toContain(result.code);
+  if (isUnlisted) {
+    // The result must admit that a node may be missing. That node cannot return without `repair --rejoin`.
+    expect([result.code, result.stdout]).toEqual([
+      3,
+      expect.stringContaining('Any work on another one is LOST'),
+    ]);
+    expect((await checkBank(sandbox.bank)).faults).toEqual([]);
+    return;
+  }
   // While a node is down, only the operator knows that the other disks are current.
   expect(new Set(row.logs as string[]), 'the verdicts of the logs whose ends were decided').toEqual(
     new Set([down === undefined ? 'proven' : 'unproven']),

@@ -8,6 +8,8 @@ export interface Recovery {
   readonly usesBackup: boolean;
   /** This node stays down until the recovery has finished. */
   readonly down?: string;
+  /** The node that is down is missing from the configuration, as if it had joined after that was written. */
+  readonly isUnlisted?: boolean;
   /** These nodes start on copies of their disks from shortly before the loss. */
   readonly older?: readonly string[];
 }
@@ -43,7 +45,7 @@ export function drawScenario(seed: number): Scenario {
     ...(hasBackup ? [{ ...rebuild, name: 'no-backup', usesBackup: false }] : []),
     { ...rebuild, name: `${down}-down`, down },
     { ...rebuild, name: 'older-disks', older: others },
-    { ...rebuild, name: `${others[0]}-down`, down: others[0] },
+    { ...rebuild, name: `${others[0]}-unlisted`, down: others[0], isUnlisted: true },
   ].slice(0, RECOVERY_COUNT);
   return { seed, store, enablesVqueues, hasBackup, events, loss, recoveries };
 }
