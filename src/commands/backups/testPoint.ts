@@ -12,7 +12,8 @@ import { describeLogGaps, findPointDoubt, findPointObstacles } from '../../core/
 import { durationText, listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import { comparePoint } from '../../engines/native/backup/compareLive.ts';
-import { type ReadResults, verifyWithEntries } from '../../engines/native/backup/verifyBackups.ts';
+import { verifyWithEntries } from '../../engines/native/backup/verifyBackups.ts';
+import type { ReadResults } from '../../engines/native/backup/verifyData.ts';
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { type Connection, requireRepository } from '../../engines/native/connection.ts';
 import { observePoint } from '../../engines/native/observe/observePoint.ts';

@@ -9,11 +9,8 @@ import { openPoints } from '../../engines/clusters/connection.ts';
 import type { BackupsVerifyResult, LogVerdict } from '../../engines/common/backupReports.ts';
 import { findUntrustedBackups, listEarlierClusters } from '../../engines/common/relatedClusters.ts';
 import { findSources } from '../../engines/native/backup/listBackups.ts';
-import {
-  type ReadResults,
-  verifyBackups,
-  verifyWithEntries,
-} from '../../engines/native/backup/verifyBackups.ts';
+import { verifyBackups, verifyWithEntries } from '../../engines/native/backup/verifyBackups.ts';
+import type { ReadResults } from '../../engines/native/backup/verifyData.ts';
 import { type Connection, requireRepository } from '../../engines/native/connection.ts';
 import {
   findBranches,
@@ -31,6 +28,7 @@ import { toSentence } from '../../repository/checks/problem.ts';
 import { reportDamage } from '../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { ObjectChecker } from '../../repository/native/data/objectChecker.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
 import { findDamagedLeftovers } from '../../repository/native/moments/periods.ts';
 import { TaskPool } from '../../system/concurrency.ts';
@@ -70,8 +68,9 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const selected = logs.length > 0 && { logs };
   const archive = options.flag('data') ? requireRepository(connection).archive : undefined;
   const results: ReadResults = new Map();
+  const checker = new ObjectChecker(requireRepository(connection).archive);
   const verified = archive
-    ? await verifyWithEntries(app, requireRepository(connection), { ...selected, archive, results })
+    ? await verifyWithEntries(app, requireRepository(connection), { ...selected, archive, results, checker })
     : await verifyBackups(requireRepository(connection), { ...selected });
   if (archive !== undefined) await reportDamage(connection.cluster, archive, results);
   const { repository } = requireRepository(connection).archive;
@@ -85,7 +84,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const sources: NonNullable<BackupsVerifyResult['sources']> = [];
   for (const { clusterId, report, deps } of await findSources(connection)) {
     const read: ReadResults = new Map();
-    const request = { ...selected, isSource: true, results: read };
+    const request = { ...selected, isSource: true, results: read, checker };
     const source = archive
       ? await verifyWithEntries(app, deps, { ...request, archive: new LogArchive({ repository, clusterId }) })
       : await verifyBackups(deps, request);

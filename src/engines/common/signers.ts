@@ -16,6 +16,7 @@ import {
   splitName,
 } from '../../repository/signed/names.ts';
 import type { RepositoryKeys, SignedRepository } from '../../repository/signed/signedRepository.ts';
+import { mapAhead } from '../../system/concurrency.ts';
 import type { Reporter } from '../../system/ports.ts';
 import { findRelatedClusters, listClusterPrefixes, listFingerprints } from './relatedClusters.ts';
 
@@ -94,22 +95,30 @@ export async function listRetained(
   before?: number,
 ): Promise<Retained> {
   const { objects, unused }: Retained = { objects: {}, unused: [] };
-  for await (const { name, held } of listObjects(signed, prefixes)) {
+  const check = async (name: string, held: Held | undefined): Promise<Digest | undefined> => {
     const isUnsigned = held === undefined && splitName(name) === undefined;
     const trustedThrough = isUnsigned ? UNSIGNED : (held?.signer ?? held?.keptBy)?.text;
     const isOfKey = trustedThrough === revoked;
-    if (!isOfKey && held?.sha256 === undefined) continue;
+    if (!isOfKey && held?.sha256 === undefined) return undefined;
     const late = isOfKey && before !== undefined ? await tooLate(raw, name, before) : undefined;
     const digest: Digest =
       late === undefined ? await readDigest(raw, held ?? { name }) : { ok: false, problem: late };
-    if (digest.ok) objects[name] = digest.value;
     // A running follower may have pruned the object since it was listed.
-    else if (await lists(raw, name)) unused.push({ name, problem: digest.problem });
-  }
+    return digest.ok || (await lists(raw, name)) ? digest : undefined;
+  };
+  const checked = mapAhead(listObjects(signed, prefixes), READS_AHEAD, async ({ name, held }) => ({
+    name,
+    digest: await check(name, held),
+  }));
+  for await (const { name, digest } of checked)
+    if (digest?.ok) objects[name] = digest.value;
+    else if (digest !== undefined) unused.push({ name, problem: digest.problem });
   return { objects, unused };
 }
 
 type Digest = Decoded<string>;
+
+const READS_AHEAD = 32;
 
 async function tooLate(raw: Repository, name: string, before: number): Promise<string | undefined> {
   const storedAt = await raw.storedAt?.(name);

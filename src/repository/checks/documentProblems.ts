@@ -7,7 +7,7 @@ import { listed, lists, type Repository } from '../repository.ts';
 import { RestorePoints } from '../restorePoints.ts';
 import type { ObjectProblem } from './problem.ts';
 
-const PARALLEL_READS = 8;
+const PARALLEL_READS = 32;
 
 /** Reads the documents of a native cluster's restore points, and the record of its restore. */
 export async function findDamagedDocuments({

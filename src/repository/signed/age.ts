@@ -1,3 +1,4 @@
+import { webcrypto } from 'node:crypto';
 import type { Decrypter } from 'age-encryption';
 import { toBuffer } from '../../core/codec/common.ts';
 import { joinBuffers } from '../../system/buffers.ts';
@@ -51,18 +52,31 @@ export async function isRecipient(text: string): Promise<boolean> {
 
 async function createDecrypter(identities: readonly AgeIdentity[]): Promise<Decrypter> {
   const decrypter = new (await import('age-encryption')).Decrypter();
-  for (const { identity } of identities) decrypter.addIdentity(identity);
+  for (const { identity } of identities) decrypter.addIdentity(await importIdentity(identity));
   return decrypter;
+}
+
+/** RFC 8410's encoding of an X25519 private key, without the key's 32 bytes. */
+const PKCS8_PREFIX = Buffer.from('302e020100300506032b656e04220420', 'hex');
+
+/** Given the text of an X25519 identity, the library would import the key again for every object. */
+async function importIdentity(identity: string): Promise<webcrypto.CryptoKey | string> {
+  if (!identity.startsWith('AGE-SECRET-KEY-1')) return identity;
+  const { bytes } = (await import('@scure/base')).bech32.decodeToBytes(identity);
+  return await webcrypto.subtle.importKey('pkcs8', Buffer.concat([PKCS8_PREFIX, bytes]), 'X25519', false, [
+    'deriveBits',
+  ]);
 }
 
 export const DAMAGED = 'it cannot be decrypted, because it was modified or damaged';
 
 export function ageKeys(recipients: readonly string[], identities: readonly AgeIdentity[]): AgeKeys {
-  let decrypter: Decrypter | undefined;
+  let created: Promise<Decrypter> | undefined;
   return {
     ...(recipients.length > 0 && { encrypt: (...pieces) => encrypt(recipients, pieces) }),
     decrypt: async (bytes) => {
-      decrypter ??= await createDecrypter(identities);
+      created ??= createDecrypter(identities);
+      const decrypter = await created;
       try {
         if (!hasNativeCipher) return await decrypter.decrypt(bytes);
         const header = findHeader(bytes);

@@ -5,7 +5,7 @@ import { createNativePoint } from '../../../src/engines/native/backup/createPoin
 import { applyPrune, planPruneBackups } from '../../../src/engines/native/backup/prune.ts';
 import { deleteSuperseded } from '../../../src/engines/native/backup/pruneData.ts';
 import { prepareDataBackup } from '../../../src/engines/native/backup/repairData.ts';
-import { verifyData } from '../../../src/engines/native/backup/verifyBackups.ts';
+import { verifyData } from '../../../src/engines/native/backup/verifyData.ts';
 import { verifyPoint } from '../../../src/engines/native/observe/verifyPoint.ts';
 import { KnownDamage } from '../../../src/repository/checks/knownDamage.ts';
 import { reportDamage, watchDamage } from '../../../src/repository/checks/reportDamage.ts';

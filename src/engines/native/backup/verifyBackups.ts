@@ -1,19 +1,11 @@
 import { attempt, isPortError } from '../../../core/errors.ts';
-import type { LogId, Position } from '../../../core/ids.ts';
-import { MAX_POSITION } from '../../../core/ids.ts';
-import {
-  type Chain,
-  type RegisterState,
-  registerState,
-  rewrittenSegments,
-} from '../../../core/native/chain.ts';
+import type { LogId } from '../../../core/ids.ts';
+import { type RegisterState, registerState, rewrittenSegments } from '../../../core/native/chain.ts';
 import { type Generation, sameGeneration } from '../../../core/native/generation.ts';
 import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
-import type { NamedData } from '../../../repository/native/data/format.ts';
-import { allDataPrefix, dataPrefix, isTwin, toManifestRef } from '../../../repository/native/data/format.ts';
+import { allDataPrefix, dataPrefix } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
-import { listArchivedNeeds, narrowNeed } from '../../../repository/native/resolve/needs.ts';
-import { Resolver } from '../../../repository/native/resolve/resolver.ts';
+import { ObjectChecker } from '../../../repository/native/data/objectChecker.ts';
 import type { PointNeeds } from '../../../repository/native/resolve/retained.ts';
 import { neededByPoints } from '../../../repository/native/resolve/retained.ts';
 import type {
@@ -21,18 +13,18 @@ import type {
   SnapshotDocument,
   SnapshotRef,
 } from '../../../repository/native/snapshots/format.ts';
-import { toArray } from '../../../system/concurrency.ts';
 import type { BackupsVerifyResult, HistoryProblem, LogVerdict } from '../../common/backupReports.ts';
 import { type ChainBackups, formatId, mapLogs } from './snapshots.ts';
-
-/** Collects the problem of each data object that was read, or `undefined` if it is intact. */
-export type ReadResults = Map<string, string | undefined>;
+import { type DataOptions, type ReadResults, verifyData } from './verifyData.ts';
 
 interface VerifyOptions {
   readonly logs?: readonly LogId[];
   /** Without it, no entry is read. */
   readonly archive?: LogArchive;
   readonly results?: ReadResults;
+  /** Shared by the checks of related clusters, so that an inherited object is downloaded once. */
+  readonly checker?: ObjectChecker;
+  readonly onRead?: (key: string) => void;
   /** A restore has taken over from this cluster, so no reader uses its chains. */
   readonly isSource?: boolean;
 }
@@ -50,6 +42,8 @@ export async function verifyBackups(
     archive,
     isSource: options.isSource === true,
     results: options.results ?? new Map(),
+    checker: options.checker ?? new ObjectChecker(archive),
+    onRead: options.onRead,
     points: await neededByPoints(archive),
   };
   const logs = await mapLogs(deps, options.logs, (limited, logId, listed) =>
@@ -71,8 +65,8 @@ export function verifyWithEntries(
 ): Promise<BackupsVerifyResult> {
   const { repository, clusterId } = archive;
   const prefixes = options.logs?.map((logId) => dataPrefix(clusterId, logId)) ?? [allDataPrefix(clusterId)];
-  return withReadProgress(progress, { repository, prefixes }, (counted) =>
-    verifyBackups(deps, { ...options, archive: archive.withRepository(counted) }),
+  return withReadProgress(progress, { repository, prefixes }, (onRead) =>
+    verifyBackups(deps, { ...options, archive, onRead }),
   );
 }
 
@@ -80,12 +74,10 @@ async function verifyLog(
   deps: ChainBackups,
   { logId, listed }: { readonly logId: LogId; readonly listed: readonly SnapshotRef[] | undefined },
   data:
-    | {
+    | (DataOptions & {
         readonly archive: LogArchive;
         readonly points: ReadonlyMap<LogId, PointNeeds> | undefined;
-        readonly results: ReadResults;
-        readonly isSource: boolean;
-      }
+      })
     | undefined,
 ): Promise<LogVerdict> {
   const check = new HistoryCheck();
@@ -100,14 +92,7 @@ async function verifyLog(
   const trimPoint = chain?.trimPoint ?? 0n;
   const ofPoints = data?.points === undefined ? 0n : (data.points.get(logId)?.from ?? trimPoint);
   const from = ofPoints < trimPoint ? ofPoints : trimPoint;
-  const read =
-    data &&
-    (await verifyData(data.archive, logId, {
-      chain,
-      isSource: data.isSource,
-      from,
-      results: data.results,
-    }));
+  const read = data && (await verifyData(data.archive, logId, { ...data, chain, from }));
   const standing = isPortError(register) ? 'unknown' : REPORTED[registerState(register, newest?.chain)];
   // If the two histories differ, the backup's may be the wrong one. A MetaStore that was lost or rolled back
   // does not mean that anything is wrong with the backups.
@@ -226,80 +211,3 @@ export const REPORTED = {
   diverged: 'differs',
   newer: 'behind',
 } as const satisfies Record<RegisterState, BackupsVerifyResult['logs'][number]['register']>;
-
-/**
- * Verifies every object and manifest of a log against its digest, and then resolves the entries of each manifest
- * and of the chain's archived segments. It writes nothing, and holds one object in memory at a time.
- * `from` is the first position that is still needed; objects below it may have been pruned.
- */
-export async function verifyData(
-  archive: LogArchive,
-  logId: LogId,
-  {
-    chain,
-    from: needed = 0n,
-    results,
-    isSource = false,
-  }: {
-    readonly chain?: Chain | undefined;
-    readonly from?: Position;
-    readonly results?: ReadResults;
-    readonly isSource?: boolean;
-  } = {},
-) {
-  const data = { manifests: 0, objects: 0, bytes: 0 };
-  const problems = new Map<string, string>();
-  const resolver = new Resolver(archive);
-  const needs = (isSource ? [] : (chain?.segments ?? [])).flatMap((segment) =>
-    listArchivedNeeds(archive, logId, segment),
-  );
-  const names = await toArray(archive.names(logId));
-  const intact: NamedData[] = [];
-  for (const named of names) {
-    const { key, logletId } = named;
-    try {
-      const manifest = toManifestRef(named);
-      if (manifest !== undefined) {
-        const { spans } = await archive.manifest(key, manifest.digest);
-        for (const span of spans) needs.push({ logId, logletId, ...span, manifest });
-        data.manifests += 1;
-      } else if (named.kind === 'object') {
-        await archive.verifyObject(logId, logletId, named.object);
-        data.objects += 1;
-        data.bytes += named.object.sizeBytes;
-      }
-      intact.push(named);
-      results?.set(key, undefined);
-    } catch (error) {
-      if (!isPortError(error, 'corrupt', 'notFound')) throw error;
-      // A prune may have deleted it since it was listed. If it is still needed, that shows below.
-      if (error.failure === 'notFound') continue;
-      results?.set(key, error.detail);
-      problems.set(key, `It cannot be used: ${error.message}.`);
-    }
-  }
-  for (const named of names.filter(({ key }) => problems.has(key)))
-    if (intact.some((other) => isTwin(named, other))) problems.delete(named.key);
-
-  // No backup repairs a source, so its damaged object counts only if no other object has the entries.
-  for (const named of isSource ? names.filter(({ key }) => problems.has(key)) : []) {
-    if (named.kind !== 'object') continue;
-    const { from, to } = named.object;
-    const { holes } = await resolver.verify({ logId, logletId: named.logletId, from, to });
-    if (holes.length === 0) problems.delete(named.key);
-  }
-
-  const missing: HistoryProblem[] = [];
-  for (const need of needs.flatMap((one) => narrowNeed(one, [{ from: needed, to: MAX_POSITION }])))
-    for (const { from, to, problem } of (await resolver.resolve(need)).holes) {
-      const id = need.manifest?.key ?? logId;
-      const message =
-        problem?.key === id
-          ? `Positions ${from} to ${to} are read through this manifest, which is missing or damaged.`
-          : `The data object for positions ${from} to ${to} is missing.`;
-      if (!missing.some((one) => one.id === id && one.message === message))
-        missing.push({ kind: 'data', id, message });
-    }
-  const damaged = [...problems].map(([id, message]): HistoryProblem => ({ kind: 'data', id, message }));
-  return { data, problems: [...damaged, ...missing] };
-}

@@ -3,7 +3,11 @@ import { findUnreadable } from '../../../repository/checks/content.ts';
 import { checkConfigs } from '../../../repository/checks/documentProblems.ts';
 import { KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { toSentence } from '../../../repository/checks/problem.ts';
-import { type ProgressDeps, withReadProgress } from '../../../repository/checks/readProgress.ts';
+import {
+  type ProgressDeps,
+  reportingReads,
+  withReadProgress,
+} from '../../../repository/checks/readProgress.ts';
 import { reportDamage } from '../../../repository/checks/reportDamage.ts';
 import { Bases } from '../../../repository/restate/bases/bases.ts';
 import { findOnlyTip, listRelatedBranches } from '../../../repository/restate/bases/branches.ts';
@@ -115,8 +119,8 @@ export async function verifyBranch(
   const archive = new RecordArchive(backups.repository, fingerprint);
   const prefixes = [new Bases(backups.repository, fingerprint).chunksPrefix, clusterPrefix(fingerprint)];
   const verdict = reading
-    ? await withReadProgress(reading, { repository: backups.repository, prefixes }, (counted) =>
-        verifyArchive(new RecordArchive(counted, fingerprint), true),
+    ? await withReadProgress(reading, { repository: backups.repository, prefixes }, (onRead) =>
+        verifyArchive(new RecordArchive(reportingReads(backups.repository, onRead), fingerprint), true),
       )
     : await verifyArchive(archive, false);
   // The retention may leave an earlier branch without any restorable moment.

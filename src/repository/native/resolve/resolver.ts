@@ -100,6 +100,11 @@ export class Resolver {
     return next;
   }
 
+  /** Saves the download of a manifest that the caller has read. */
+  remember({ key }: ManifestRef, objects: readonly DataObject[]): void {
+    this.#manifests.set(key, objects);
+  }
+
   /** Stops using an object that an earlier run has failed to read. */
   avoid(key: string): void {
     this.#unreadable.set(key, { key, state: 'damaged', problem: 'It could not be read.' });

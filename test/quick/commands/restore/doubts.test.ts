@@ -6,7 +6,7 @@ import { formatTime } from '../../../../src/core/moment.ts';
 import { DAY_MS } from '../../../../src/core/quantities.ts';
 import { Archiver } from '../../../../src/engines/native/archive/archiver.ts';
 import { createNativePoint } from '../../../../src/engines/native/backup/createPoint.ts';
-import { verifyData } from '../../../../src/engines/native/backup/verifyBackups.ts';
+import { verifyData } from '../../../../src/engines/native/backup/verifyData.ts';
 import { previewLatest } from '../../../../src/engines/native/restore/choosePoint.ts';
 import { warnOfStaleKey } from '../../../../src/engines/native/restore/doubts.ts';
 import { prepareRestoredBackup } from '../../../../src/engines/native/restore/recordRestore.ts';

@@ -1,15 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { applyPrune, planPruneBackups } from '../../../../src/engines/native/backup/prune.ts';
 import { prepareDataBackup } from '../../../../src/engines/native/backup/repairData.ts';
+import { verifyData } from '../../../../src/engines/native/backup/verifyData.ts';
 import { isInRange } from '../../../../src/repository/keyRange.ts';
 import { objectOfKey } from '../../../../src/repository/native/data/format.ts';
+import { ObjectChecker } from '../../../../src/repository/native/data/objectChecker.ts';
 import { toLocation, writeInheritance } from '../../../../src/repository/native/inheritance/record.ts';
 import { withInheritance } from '../../../../src/repository/native/inheritance/view.ts';
 import { applyPeriodPrune } from '../../../../src/repository/native/moments/prune.ts';
 import { planAllMomentsPrune } from '../../../../src/repository/native/moments/retention.ts';
 import { toArray } from '../../../../src/system/concurrency.ts';
 import { withMethods } from '../../../../src/system/ports.ts';
-import { CLUSTER_ID } from '../../../support/cluster.ts';
+import { CLUSTER_ID, LOG } from '../../../support/cluster.ts';
 import { RestoredSite } from '../../../support/restoredSite.ts';
 
 async function restoredSite(options = {}) {
@@ -156,4 +158,57 @@ test('lists the objects of two clusters that have inherited from each other', as
   await writeInheritance(repository, target, site.configured, [{ logletId, object: objectOfKey(own) }]);
   const keys = await toArray(withInheritance(repository).list(`clusters/${CLUSTER_ID}/data/`));
   expect(keys).toContain(own.replace(site.configured, CLUSTER_ID).replace(logletId, target.logletId));
+});
+
+describe('a check of three generations', () => {
+  async function start() {
+    const site = await restoredSite();
+    await site.archive('X');
+    const ids = [CLUSTER_ID, site.configured];
+    site.lose();
+    await site.restore();
+    /** Returns the objects that were downloaded, and the damaged keys of each cluster, newest first. */
+    const check = async () => {
+      const downloads = [];
+      const get = (key) => {
+        if (objectOfKey(key)) downloads.push(key);
+        return site.world.repository.get(key);
+      };
+      const { archive } = site.open((port) =>
+        port === site.world.repository ? withMethods(port, { get }) : port,
+      );
+      const checker = new ObjectChecker(archive);
+      const damaged = [];
+      for (const id of [site.configured, ...ids.toReversed()]) {
+        const results = new Map();
+        await verifyData(archive.withCluster(id), LOG, { checker, results });
+        damaged.push([...results].flatMap(([key, problem]) => (problem ? key : [])));
+      }
+      return { downloads, damaged };
+    };
+    const stored = await Promise.all([...ids, site.configured].map((id) => site.listObjects(id)));
+    return { site, check, stored: stored.flat() };
+  }
+
+  test('downloads each object once', async () => {
+    const { check, stored } = await start();
+    const { downloads, damaged } = await check();
+    expect([downloads.sort(), damaged]).toEqual([stored.sort(), [[], [], []]]);
+  });
+
+  test('reports a damaged object for every heir, and judges a repaired copy by itself', async () => {
+    const { site, check, stored } = await start();
+    const intact = await site.world.repository.get(stored[0]);
+    await site.rot(stored[0]);
+    const { damaged } = await check();
+    expect(damaged.map((keys) => keys.length)).toEqual([1, 1, 1]);
+    const [[own]] = damaged;
+    await site.world.repository.putIfAbsent(own, intact);
+    expect((await check()).damaged).toEqual([[], ...damaged.slice(1)]);
+
+    await site.world.repository.delete(stored[0]);
+    await site.world.repository.putIfAbsent(stored[0], intact);
+    await site.rot(own);
+    expect((await check()).damaged).toEqual([[own], [], []]);
+  });
 });

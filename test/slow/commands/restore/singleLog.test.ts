@@ -12,7 +12,7 @@ import type { Chain } from '../../../../src/core/native/chain.ts';
 import type { RegisterLimit } from '../../../../src/core/native/registerSize.ts';
 import { findRoomProblem } from '../../../../src/core/native/registerSize.ts';
 import { backupData } from '../../../../src/engines/native/backup/backupData.ts';
-import { verifyData } from '../../../../src/engines/native/backup/verifyBackups.ts';
+import { verifyData } from '../../../../src/engines/native/backup/verifyData.ts';
 import type { Cluster } from '../../../../src/engines/native/cluster.ts';
 import { verify } from '../../../../src/engines/native/verify/verify.ts';
 import { objectKey } from '../../../../src/repository/native/data/format.ts';
