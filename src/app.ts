@@ -121,6 +121,7 @@ export async function createApp(
     connectClient: async ({ create } = { create: false }) =>
       connected(await connect(await loadOnce(), { ...context, version, create, interrupt, isClient: true })),
     connect: async (request) => await connectWith(await loadOnce(), request?.create),
+    connectWith: (loaded) => connectWith(loaded),
     connectTo: async (file, request) =>
       await connectWith(await loadConfig({ config: file }, {}, io.cwd), request?.create),
     openRepository: async (request) => opened(await openRepositoryAt(request, false, context.reporter)),

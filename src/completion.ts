@@ -236,7 +236,9 @@ function kindOfArguments({ path, args = '' }: CommandSpec): string | undefined {
 
 /** Works even if the MetaStore is lost, because this machine caches the chains that it has read. */
 async function logs(app: App): Promise<readonly string[]> {
-  const { cluster, chainCache } = await app.connect();
+  // Opening the repository would take longer than everything else.
+  const { repository: _, ...config } = await app.config();
+  const { cluster, chainCache } = await app.connectWith(config);
   const found = await Promise.allSettled([cluster.metaStore.list(), chainCache.list()]);
   return [...new Set(found.flatMap((one) => (one.status === 'fulfilled' ? one.value : [])))].sort();
 }

@@ -64,6 +64,8 @@ export interface StripePart {
 export interface RepairOptions {
   /** The preceding entries are still under way, so a server may wait for them before it refuses with `gap`. */
   readonly mayWait?: boolean;
+  /** The link is so fast that compression would only cost time. */
+  readonly isPlain?: boolean;
 }
 
 /**

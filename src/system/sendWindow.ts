@@ -13,6 +13,8 @@ const LARGEST_CHUNK_BYTES = 2 * MIB;
  * short that other requests are still answered in time. All transfers of a command should share one window.
  */
 export class SendWindow {
+  /** Set if the link has been measured, and the CPU would limit a transfer sooner. */
+  isFast = false;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #largestChunkBytes: number;
   readonly #waiting: { readonly bytes: number; readonly begin: () => void }[] = [];

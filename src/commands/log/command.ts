@@ -16,6 +16,7 @@ import { intervals, listOf, plural } from '../../core/text.ts';
 import { awaitArchived } from '../../engines/native/archive/beforeTrim.ts';
 import { appendExport } from '../../engines/native/client/appendExport.ts';
 import {
+  abortable,
   appendAll,
   splitLines,
   untilInterrupted,
@@ -44,7 +45,10 @@ export const logAppendCommand: Command<App, 'log append'> = async (app, [name = 
   const { stdin, signal } = app;
   const appended = options.flag('exported')
     ? await appendExport(log, stdin.chunks, { spool: app.openSpool(), signal })
-    : await appendAll(log, untilInterrupted(splitLines(withoutByteOrderMark(stdin.chunks)), signal));
+    : await appendAll(
+        log,
+        untilInterrupted(splitLines(withoutByteOrderMark(abortable(stdin.chunks, signal))), signal),
+      );
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');
     const message =

@@ -1,5 +1,5 @@
 import type { CommandTable } from '../../cli/app.ts';
-import type { AnyConfig, CredentialFiles } from '../../config/config.ts';
+import type { AnyConfig, Config, CredentialFiles } from '../../config/config.ts';
 import type { AnyConnection } from '../../engines/clusters/connection.ts';
 import type { Drivers } from '../../engines/clusters/drivers.ts';
 import type { Connection } from '../../engines/native/connection.ts';
@@ -16,6 +16,8 @@ export interface App extends PlanApp<AnyConnection>, Drivers {
    * itself.
    */
   connectTo(configFile: string, request?: { readonly create: boolean }): Promise<Connection>;
+  /** Like `connect`, with a changed copy of the configuration. */
+  connectWith(config: Config): Promise<Connection>;
   /** The credential files that the command line or the environment names. */
   readonly givenCredentials: CredentialFiles;
   /** The spool is discarded when the command ends. */

@@ -28,9 +28,9 @@ export class Repairs {
     { number, recoveryId }: Generation,
     logletId: LogletId,
     entries: readonly Entry[],
-    { mayWait = false }: RepairOptions = {},
+    { mayWait = false, isPlain = false }: RepairOptions = {},
   ): Promise<Answer<LogletState>> {
-    const { body, encoding } = await this.#encode(entries);
+    const { body, encoding } = await this.#encode(entries, isPlain);
     const call = {
       subject: this.#subject,
       path: logletPath(logletId, 'repair', { generation: number, recoveryId }),
@@ -50,9 +50,12 @@ export class Repairs {
     return (await this.#encode(entries)).body.length;
   }
 
-  async #encode(entries: readonly Entry[]): Promise<{ readonly body: Buffer; readonly encoding?: 'br' }> {
+  async #encode(
+    entries: readonly Entry[],
+    isPlain = false,
+  ): Promise<{ readonly body: Buffer; readonly encoding?: 'br' }> {
     const frame = encodeRepair(entries);
-    const compressed = await frame.compress();
+    const compressed = isPlain ? undefined : await frame.compress();
     return compressed === undefined ? { body: frame.plain } : { body: compressed, encoding: 'br' };
   }
 }

@@ -1,4 +1,6 @@
+import { createHash, randomBytes } from 'node:crypto';
 import { expect, test } from 'vitest';
+import { crc32c } from '../../../src/core/codec/common.ts';
 import { logletId } from '../../../src/core/ids.ts';
 import type { Given } from './logServer.ts';
 import {
@@ -37,6 +39,18 @@ function storing({ world, server }: Given): void {
     expect(value(await one.digest({ logletId, ...second }))).toEqual(told);
     expect(value(await two.digest({ logletId, ...second }))).toMatchObject({ to: 5n });
     expect(refusal(await one.digest({ logletId, from: 4n, to: 5n }))).toBe('gap');
+  });
+
+  test('a digest covers the length and the payload of each entry, as in every release', async () => {
+    const one = server();
+    const { logletId } = await openLoglet([one]);
+    const payloads = [0, 30_000, 35_520, 0, 0, 1, 70_000, 65_528, 9].map((size) => randomBytes(size));
+    const stored = payloads.map((payload, at) => ({ position: BigInt(at), payload, crc: crc32c(payload) }));
+    value(await one.store({ logletId, entries: stored, knownCommitted: 0n }));
+    const hash = createHash('sha256');
+    for (const payload of payloads)
+      hash.update(payload.length.toString(16).padStart(8, '0'), 'hex').update(payload);
+    expect(value(await one.digest({ logletId, from: 0n, to: 9n })).sha256).toBe(hash.digest('hex'));
   });
 
   test('readMany skips a range that the store lacks, and stops when its reply is full', async ({ skip }) => {

@@ -175,16 +175,31 @@ export async function* untilInterrupted(
   lines: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {
-  const reading = lines[Symbol.asyncIterator]();
-  for (let taken = 0; ; taken += 1) {
-    const next = await orInterrupted({ signal }, reading.next()).catch((error: unknown) => {
-      if (!signal.aborted) throw error;
-      throw new DrError('E_INTERRUPTED', {
-        message: `Interrupted after ${plural(taken, 'line')}. Those lines are in the log, and no later line is.`,
-        hint: `To append the rest, run the command again with the input starting at line ${taken + 1}.`,
-        context: { lines: taken },
-      });
+  let taken = 0;
+  try {
+    for await (const line of lines) {
+      signal.throwIfAborted();
+      yield line;
+      taken += 1;
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    throw new DrError('E_INTERRUPTED', {
+      message: `Interrupted after ${plural(taken, 'line')}. Those lines are in the log, and no later line is.`,
+      hint: `To append the rest, run the command again with the input starting at line ${taken + 1}.`,
+      context: { lines: taken },
     });
+  }
+}
+
+/** Stops waiting for the next chunk when the signal aborts, because a pipe may stay silent forever. */
+export async function* abortable(
+  chunks: AsyncIterable<Uint8Array>,
+  signal: AbortSignal,
+): AsyncGenerator<Uint8Array> {
+  const reading = chunks[Symbol.asyncIterator]();
+  for (;;) {
+    const next = await orInterrupted({ signal }, reading.next());
     if (next.done === true) return;
     yield next.value;
   }

@@ -98,9 +98,9 @@ class CopyWriter {
   }
 
   async #send(entries: readonly Entry[], mayWait: boolean): Promise<Written> {
-    const { servers, generation, logletId } = this.#targets;
+    const { servers, generation, logletId, window } = this.#targets;
     const [reply] = await askAll(servers, [this.serverId], (server) =>
-      server.repair(generation, logletId, entries, { mayWait }),
+      server.repair(generation, logletId, entries, { mayWait, isPlain: window.isFast }),
     );
     return reply as Written;
   }

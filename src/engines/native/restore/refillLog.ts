@@ -38,6 +38,7 @@ import { inheritEntries } from './inherit.ts';
 import { type ObjectRead, type OnUnreadable, resolveLog } from './readCut.ts';
 import { retryCopy } from './retryCopy.ts';
 import { ReturningServers } from './returningServers.ts';
+import { isLinkFast } from './transferTime.ts';
 
 interface Refill {
   readonly cluster: Cluster;
@@ -102,6 +103,7 @@ export async function refillLogs<Item>(
   let [done, bytes] = [0, 0];
   const estimate = sizes && new CopyProgress(cluster.clock, sizes);
   const window = new SendWindow(cluster.clock, cluster.archive?.objectBytes);
+  if (goal !== 'attach') window.isFast = await isLinkFast(cluster, sizes ?? []);
   const repositoryId = goal === 'attach' ? await cluster.snapshots?.ensureRepositoryIdentity() : undefined;
   const narrow = new Map<LogId, string>();
   const refill: RefillLog = async (source) => {

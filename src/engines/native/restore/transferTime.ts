@@ -15,6 +15,8 @@ import type { OpenCut } from './openCut.ts';
 const LEAST_BYTES = MIB;
 /** If the link carries the copies of this many bytes without compression, the CPU is the limit. */
 const FAST_BYTES_PER_MS = 15_000;
+/** A smaller copy would gain less than the test uploads cost. */
+const WORTH_TIMING_BYTES = 32 * MIB;
 const SAMPLED = { logs: 16, atATime: 4, entries: 4_096 };
 /** The requests grow until one takes long enough to be timed. The earlier ones also widen TCP's window. */
 const PADDING_BYTES = [60_000, 250_000, 500_000, 500_000];
@@ -43,6 +45,18 @@ export async function estimateTransferMs(
     return Math.round(bytes * share * msPerByte);
   };
   return await ignorePortError(measure, 'unavailable', 'outcomeUnknown', 'denied', 'corrupt', 'notFound');
+}
+
+/** Whether a large copy reaches all servers faster without compression. They are timed together, as they share the link. */
+export async function isLinkFast(
+  { logServers, clock }: Pick<Cluster, 'logServers' | 'clock'>,
+  logs: readonly SizedLog[],
+): Promise<boolean> {
+  if (sumBy(logs, ({ bytes }) => bytes) < WORTH_TIMING_BYTES) return false;
+  const servers = [...logServers.values()].filter(({ sendPadding }) => sendPadding !== undefined);
+  const timed = await Promise.all(servers.map((server) => ignorePortError(() => timeUpload(server, clock))));
+  const times = timed.filter((msPerByte) => msPerByte !== undefined);
+  return times.length > 0 && times.every((msPerByte) => msPerByte * FAST_BYTES_PER_MS < 1);
 }
 
 /** Returns the milliseconds for each byte, without the round trip. */

@@ -120,6 +120,8 @@ export function states(view: View, logletIds: readonly LogletId[]): SealedLoglet
 
 /** The most that one `digest` call reads, because it blocks other requests while it runs. */
 const BYTES = 4 * 1024 * 1024;
+/** Short entries are hashed together, because a call of the hash costs more than their bytes. */
+const BLOCK = Buffer.allocUnsafeSlow(64 * 1024);
 
 /** Reads entries and verifies their checksums, as a read would, but returns only their digest. */
 export function digest(view: View, request: Parameters<LogServer['digest']>[0]): Answer<EntriesDigest> {
@@ -130,15 +132,23 @@ export function digest(view: View, request: Parameters<LogServer['digest']>[0]):
   if (refusal) return { ok: false, refusal };
   const end = smallest(smallest(request.to, heldLimit(held)), from + BigInt(LIMITS.batchEntries));
   const hash = createHash('sha256');
-  const head = Buffer.allocUnsafe(4);
+  let filled = 0;
   let bytes = 0;
   let to = from;
   for (; to < end && bytes < BYTES; to += 1n) {
     const entry = intactEntry(view, held, to);
     if (entry === undefined) return { ok: false, refusal: { code: 'corrupt', position: to } };
-    head.writeUInt32BE(entry.payload.length);
-    hash.update(head).update(entry.payload);
-    bytes += entry.payload.length;
+    const { payload } = entry;
+    filled = BLOCK.writeUInt32BE(payload.length, filled);
+    bytes += payload.length;
+    // The block always keeps room for the next length.
+    if (filled + payload.length + 4 <= BLOCK.length) {
+      BLOCK.set(payload, filled);
+      filled += payload.length;
+    } else {
+      hash.update(BLOCK.subarray(0, filled)).update(payload);
+      filled = 0;
+    }
   }
-  return { ok: true, value: { to, bytes, sha256: hash.digest('hex') } };
+  return { ok: true, value: { to, bytes, sha256: hash.update(BLOCK.subarray(0, filled)).digest('hex') } };
 }

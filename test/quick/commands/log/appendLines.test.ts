@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/core/limits.ts';
 import { appendExport } from '../../../../src/engines/native/client/appendExport.ts';
 import {
+  abortable,
   appendAll,
   splitLines,
   untilInterrupted,
@@ -42,13 +43,14 @@ test('stops at an oversized line, and reports that all earlier lines were append
 test('stops between two lines on an interrupt, and reports the line to resume from', async () => {
   const cluster = await TestCluster.start();
   const stop = new AbortController();
-  const lines = async function* () {
-    for (let line = 1; line <= 1_500; line += 1) yield new Uint8Array(1);
+  const chunks = async function* () {
+    yield Buffer.from(`${'x\n'.repeat(1_500)}an unfinished line`);
     stop.abort();
     // The producer never closes the stream.
     await new Promise(() => {});
   };
-  await expect(appendAll(cluster.client(), untilInterrupted(lines(), stop.signal))).rejects.toMatchObject({
+  const lines = untilInterrupted(splitLines(abortable(chunks(), stop.signal)), stop.signal);
+  await expect(appendAll(cluster.client(), lines)).rejects.toMatchObject({
     code: 'E_INTERRUPTED',
     hint: expect.stringContaining('line 1501') as string,
   });
