@@ -2,13 +2,20 @@ import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { collectLicenses } from './licenses.js';
 import { COMMON_JS, ES_MODULE, ROOT } from './options.js';
+import { ALWAYS_BUNDLED, bundleSdks } from './sdks.js';
 import { standalonePackages } from './standalone.js';
 
-/** The npm package bundles only our own code, and loads every library from `node_modules`. */
-export const installedPackages = { options: { packages: 'external', sourcemap: 'linked' } };
+const { plugin, writeSdks } = bundleSdks(ALWAYS_BUNDLED);
 
-/** Bundles the CLI and the client library, and returns the paths of the bundled files. */
+/** The npm package bundles our own code and a few SDKs, and loads every other library from `node_modules`. */
+export const installedPackages = {
+  options: { packages: 'external', sourcemap: 'linked', plugins: [plugin] },
+  writeSdks,
+};
+
+/** Bundles the CLI and the client library, and returns the directories of the bundled packages, as the lock file names them. */
 export async function writeBundles(outdir, { options, writeSdks }) {
   rmSync(outdir, { recursive: true, force: true });
   const builds = await Promise.all([
@@ -23,18 +30,23 @@ export async function writeBundles(outdir, { options, writeSdks }) {
       // Splitting keeps the imports of libraries lazy.
       splitting: options.packages === 'external',
     }),
-    ...(writeSdks?.(outdir) ?? []),
+    ...writeSdks(outdir),
   ]);
   // This entry point serves CommonJS programs, because Node 20.18 cannot `require` an ES module.
   writeFileSync(
     join(outdir, 'client.cjs'),
     "'use strict';\nexports.connect = async (options) => (await import('./client.js')).connect(options);\n",
   );
-  return builds.flatMap(({ metafile }) => Object.keys(metafile.inputs));
+  const inputs = builds.flatMap(({ metafile }) => Object.keys(metafile.inputs));
+  return [
+    ...new Set(inputs.flatMap((path) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [])),
+  ];
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const packages = process.argv.includes('--standalone') ? standalonePackages : installedPackages;
-  await writeBundles(join(ROOT, 'dist/bundle'), packages);
+  const bundled = await writeBundles(join(ROOT, 'dist/bundle'), packages);
+  const licenses = collectLicenses(bundled.map((directory) => join(ROOT, directory)));
+  writeFileSync(join(ROOT, 'dist/bundle/LICENSES.txt'), licenses);
   copyFileSync(join(ROOT, 'dist/client/api.d.ts'), join(ROOT, 'dist/client/api.d.cts'));
 }

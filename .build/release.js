@@ -59,9 +59,7 @@ rmSync(WORK, { recursive: true, force: true });
 for (const directory of [WORK, OUT]) mkdirSync(directory, { recursive: true });
 const program = npmPack('.').file;
 const BUNDLE = join(WORK, 'bundle');
-const packageDirectory = (path) => /^(?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [];
-/** The directories of the bundled packages, as the lock file names them. */
-const bundled = [...new Set((await writeBundles(BUNDLE, standalonePackages)).flatMap(packageDirectory))];
+const bundled = await writeBundles(BUNDLE, standalonePackages);
 const made = (options['this-node'] ? [process.arch] : Object.keys(DEBIAN_NAMES)).flatMap(release);
 writeFileSync(join(OUT, 'SHA256SUMS'), made.map((file) => `${digestOf(file)}  ${basename(file)}\n`).join(''));
 console.log(made.join('\n'));

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 export function argsToRequireLibraries(root: string): string[] {
   const bundle = readFileSync(join(root, 'dist/bundle/main.cjs'), 'utf8');
   const names = [...bundle.matchAll(/\brequire\("([^"]+)"\)/g)].map(([, name]) => name);
-  const libraries = [...new Set(names)].filter((name) => !isBuiltin(name));
+  const libraries = [...new Set(names)].filter((name) => !isBuiltin(name) && !name.startsWith('./'));
   if (!libraries.includes('zod')) throw new Error('dist/ does not hold the build of the npm package');
   const script = `for (const name of ${JSON.stringify(libraries)}) require(name)`;
   return ['--no-experimental-require-module', '-e', script];

@@ -1,9 +1,11 @@
 import { execFile } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
+import { ALWAYS_BUNDLED } from '../../../.build/sdks.js';
 import { argsToRequireLibraries } from '../../support/requiredLibraries.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
@@ -14,17 +16,33 @@ const lock = JSON.parse(read('package-lock.json'));
 /** Fastify loads this package. Its versions after 6.6 depend on a `cookie` that needs Node 22. */
 const HELD_BACK = ['light-my-request'];
 
-test('the dependencies are the packages that the source imports, and those that are held back', () => {
+test('the dependencies are the packages that the source imports unless they are bundled, and those that are held back', () => {
   const imported = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((file) => file.endsWith('.ts'))
     .flatMap((file) => [
       ...read(`src/${file}`).matchAll(/(?:^(?:import .*|\}) from |import\()'((?:@[\w-]+\/)?[\w-]+)['/]/gm),
     ])
     .map(([, name]) => name);
-  expect([...new Set([...imported, ...HELD_BACK])].sort()).toEqual(Object.keys(manifest.dependencies).sort());
+  const installed = imported.filter((name) => !(name in ALWAYS_BUNDLED));
+  expect([...new Set([...installed, ...HELD_BACK])].sort()).toEqual(
+    Object.keys(manifest.dependencies).sort(),
+  );
 });
 
-test('the bundles contain no code of a dependency', () => {
+test('each bundled SDK loads without node_modules, and has its licence in the package', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'vlog-dr-sdks-'));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  for (const [name, file] of Object.entries(ALWAYS_BUNDLED)) {
+    copyFileSync(join(ROOT, 'dist/bundle', file), join(dir, file));
+    await promisify(execFile)(process.execPath, [join(dir, file)]);
+    expect(read('dist/bundle/LICENSES.txt')).toContain(
+      `${name} ${lock.packages[`node_modules/${name}`].version}`,
+    );
+  }
+  expect(manifest.files).toContain('dist/bundle/LICENSES.txt');
+});
+
+test('the bundles of our own code contain no code of a dependency', () => {
   const maps = readdirSync(join(ROOT, 'dist/bundle')).filter((file) => file.endsWith('.map'));
   expect(maps).toContain('main.cjs.map');
   const sources: string[] = maps.flatMap((file) => JSON.parse(read(`dist/bundle/${file}`)).sources);
