@@ -14,7 +14,7 @@ import { recordMembers } from '../../engines/metastore/memberList/recorded.ts';
 import { type RecordedMoment, recordMoment } from '../../engines/native/archive/recordMoment.ts';
 import { backupNow } from '../../engines/native/backup/backupChains.ts';
 import { backupData, type LogDataBackup } from '../../engines/native/backup/backupData.ts';
-import { prepareDataBackup } from '../../engines/native/backup/repairData.ts';
+import { preparePointBackup } from '../../engines/native/backup/repairData.ts';
 import { type Connection, requireRepository } from '../../engines/native/connection.ts';
 import { assertCurrent } from '../../engines/native/registers/currentRegister.ts';
 import { observeRestore } from '../../engines/native/restore/observeRestore.ts';
@@ -86,7 +86,7 @@ async function backupEntries(
   { logIds, isWhole }: { readonly logIds: readonly LogId[]; readonly isWhole: boolean },
 ): Promise<Pick<BackupResult, 'data' | 'moment'>> {
   const cluster = requireRepository(connection);
-  const data = await backupData(await prepareDataBackup(cluster), logIds);
+  const data = await backupData(await preparePointBackup(cluster, 'requested'), logIds);
   if (!isWhole || logIds.length === 0) return { data };
   const stage = app.reporter.stage('recording a moment of all logs');
   const deps = { cluster, archive: cluster.archive, writtenBy: `vlog-dr ${app.version}` };

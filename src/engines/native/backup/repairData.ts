@@ -7,7 +7,7 @@ import { storesOf } from '../../../log/loglets/kinds.ts';
 import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage.ts';
 import { recordIfDamaged } from '../../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
-import { findListedAt, withCatalogue } from '../../../repository/native/catalogue/store.ts';
+import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
 import { isPossibleSize } from '../../../repository/native/data/compression.ts';
 import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
 import {
@@ -95,7 +95,8 @@ export type PointOccasion = 'requested' | 'scheduled';
 
 /**
  * Like `prepareDataBackup`, but uses the catalogue. An operator may trim a log on the strength of a requested point,
- * so that point renews the catalogue first. A follower's scheduled point accepts one that is up to an hour old.
+ * so that point renews the catalogue first. Without one, it would describe every older object again. A follower's
+ * scheduled point accepts one that is up to an hour old.
  */
 export async function preparePointBackup(
   cluster: BackedUpCluster,
@@ -105,9 +106,7 @@ export async function preparePointBackup(
   const openView = (): LogArchive =>
     archive.withRepository(withCatalogue(archive.repository, clock, HOUR_MS));
   const sizes = watchSizes(cluster, archive.repository);
-  const isUsable =
-    occasion === 'scheduled' ||
-    ((await findListedAt(openView())) !== undefined && (await renewCatalogue(cluster, sizes.archive, false)));
+  const isUsable = occasion === 'scheduled' || (await renewCatalogue(cluster, sizes.archive, false));
   await sizes.recordDamage();
   return await prepareDataBackup(isUsable ? { ...cluster, archive: openView() } : cluster);
 }
