@@ -99,3 +99,22 @@ export async function orInterrupted<T>(
     signal.removeEventListener('abort', interrupt);
   }
 }
+
+/**
+ * Starts a slow check now, and returns a function that awaits its result. That function checks again if the first
+ * check has failed, or ended more than `validMs` ago.
+ */
+export function startEarly(
+  clock: Pick<Clock, 'now'>,
+  validMs: number,
+  check: () => Promise<void>,
+): () => Promise<void> {
+  const passedAt = check().then(
+    () => clock.now(),
+    () => Number.NEGATIVE_INFINITY,
+  );
+  return async () => {
+    const at = await passedAt;
+    if (Math.abs(clock.now() - at) > validMs) await check();
+  };
+}

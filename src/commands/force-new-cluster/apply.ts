@@ -14,15 +14,20 @@ import {
 import type { Cluster } from '../../engines/native/cluster.ts';
 import { eachLog } from '../../engines/native/manyLogs.ts';
 import type { ExtraEvidence } from '../../engines/native/observe/observe.ts';
+import { assertNotServing } from '../../engines/native/observe/usableMetaStore.ts';
 import { proveRegisters } from '../../engines/native/registers/rebuild.ts';
 import type { MetaStore } from '../../log/metaStore.ts';
 import type { Draft } from '../../plans/plan.ts';
 import type { Procedure } from '../../plans/steps.ts';
 import { StepResult, stepResult } from '../../runs/step.ts';
+import { startEarly } from '../../system/retry.ts';
 import { applyRebuild, rebuildSteps } from '../rebuild-metastore/index.ts';
 import { identifyRegisters } from './draft.ts';
 import { type ForceNewClusterPlan, healthSchema, logResultsSchema, survivorChainsSchema } from './schema.ts';
 import type { ForcedCluster } from './text.ts';
+
+/** An older answer is not used, because the old members may have regained their majority since. */
+const OLD_STORE_VALID_MS = 5_000;
 
 /**
  * A killed run can be resumed. A new run finds the earlier run's work either as evidence or as a serving
@@ -33,6 +38,14 @@ export function forceNewClusterSteps(
 ): Procedure<ForceNewClusterApply, ForcedCluster> {
   const [chains, members] = [new StepResult<ChainEvidence[]>(survivorChainsSchema), stepResult(healthSchema)];
   const hasRebuild = plan.rebuild.logs.some(({ decision }) => decision !== 'nothing to do');
+  // A survivor without its majority takes a whole request timeout to fail, so it is asked while it is copied.
+  let askOldStore: (() => Promise<void>) | undefined;
+  const copyAndAsk = (input: ForceNewClusterApply): Promise<ChainEvidence[]> => {
+    const { clock, metaStore } = input.cluster;
+    if (plan.start === 'survivor' && plan.engine !== 'file' && plan.rebuild.consent.oldMetaStoreDestroyed)
+      askOldStore = startEarly(clock, OLD_STORE_VALID_MS, () => assertNotServing(metaStore));
+    return copySurvivors(input);
+  };
   const filling = {
     steps: hasRebuild ? rebuildSteps(plan.rebuild).steps : [],
     schema: logResultsSchema.readonly(),
@@ -41,18 +54,18 @@ export function forceNewClusterSteps(
       await proveRegisters(plan.rebuild, into);
       const caches = [...(extra.caches ?? []), ...(chains.optional ?? [])];
       // The members that are kept answer at configured addresses, but are not an old MetaStore.
-      const replaced = plan.start === 'running' ? into : cluster.metaStore;
+      const assertReplacedGone = plan.start === 'running' ? async () => {} : askOldStore;
       return await applyRebuild({
         cluster,
         into,
-        replaced,
+        ...(assertReplacedGone && { assertReplacedGone }),
         plan: plan.rebuild,
         extra: { ...extra, caches },
         journal,
       });
     },
   };
-  const copy = copyStep(plan, copySurvivors);
+  const copy = copyStep(plan, copyAndAsk);
   const etcd = newEtcdSteps(plan, filling);
   let logs: readonly LogResult[] | undefined;
   const fillFiles = async (input: ForceNewClusterApply): Promise<void> => {

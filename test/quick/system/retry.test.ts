@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
-import { backOffMs, jitter, pollUntil, rest, retry } from '../../../src/system/retry.ts';
+import { backOffMs, jitter, pollUntil, rest, retry, startEarly } from '../../../src/system/retry.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
 
 const SCHEDULE = { forMs: 250, everyMs: 100 };
@@ -59,4 +59,20 @@ test.each([1, 2, 25, 1_000])('jitter stays between half of %i ms and all of it',
 
 test('rest returns when its signal is aborted', async () => {
   await expect(rest(new VirtualClock(), 100, AbortSignal.abort())).resolves.toBeUndefined();
+});
+
+test.each([
+  ['a recent success', false, 100, 1],
+  ['an old success', false, 101, 2],
+  ['a failure', true, 0, 2],
+])('a check that was started early is repeated only if needed: %s', async (_, fails, laterMs, calls) => {
+  let now = 0;
+  const check = vi.fn(async () => {
+    if (fails) throw unavailable;
+  });
+  const finish = startEarly({ now: () => now }, 100, check);
+  await new Promise(setImmediate);
+  now += laterMs;
+  await (fails ? expect(finish()).rejects.toBe(unavailable) : finish());
+  expect(check).toHaveBeenCalledTimes(calls);
 });

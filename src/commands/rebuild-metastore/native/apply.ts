@@ -40,7 +40,6 @@ import {
   setAsideLoglets,
   writeOtherSide,
 } from '../../../engines/native/registers/restoreRegister.ts';
-import type { MetaStore } from '../../../log/metaStore.ts';
 import type { Draft } from '../../../plans/plan.ts';
 import { checkStep, completePlan, forLog, type Procedure, runProcedure } from '../../../plans/steps.ts';
 import { isResumed } from '../../../runs/journal.ts';
@@ -55,8 +54,8 @@ import { extendedStepSchema, planSchema, type RebuildPlan } from './schema.ts';
 
 export type ApplyInput = RebuildInput &
   Applying<RebuildPlan> & {
-    /** The store that `into` replaces. The default is the configured one. */
-    readonly replaced?: MetaStore;
+    /** Throws if the store that `into` replaces still serves. By default, the configured one is asked. */
+    readonly assertReplacedGone?: () => Promise<void>;
   };
 
 /**
@@ -145,7 +144,7 @@ async function assertPlanHolds(input: ApplyInput): Promise<void> {
   const again = await planAgain(input, { renew: true });
   if (fingerprintOf(again, plan) !== fingerprintOf(plan)) throw outOfDate(plan, again, NOTHING_CHANGED);
   if (plan.consent.oldMetaStoreDestroyed)
-    await assertDestroyed(input.replaced ?? input.cluster.metaStore, input.into);
+    await (input.assertReplacedGone?.() ?? assertDestroyed(input.cluster.metaStore, input.into));
   await assertServersLost(input.cluster, plan);
 }
 

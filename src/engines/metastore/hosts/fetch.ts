@@ -8,6 +8,8 @@ import type { MemberDriver } from '../../hosts/driver.ts';
 import type { Inspection } from './inspect.ts';
 import type { DataFile } from './product.ts';
 
+const ZEROS = Buffer.alloc(1024 * 1024);
+
 /** The member wrote to its data while it was copied. */
 export class ChangingData extends PortError {}
 
@@ -25,7 +27,7 @@ export async function fetchData(
 ): Promise<void> {
   const partial = `${to}.partial`;
   await rm(partial, { recursive: true, force: true });
-  const output = createGunzip();
+  const output = createGunzip({ chunkSize: ZEROS.length });
   const sent = driver.transfer(server, sendScript(files), { output }).finally(() => output.end());
   const [transfer, reception] = await Promise.allSettled([sent, receive(output, files, partial)]);
   // A full disk on this machine also ends the transfer, so it is reported first.
@@ -83,9 +85,12 @@ async function writeCopy(path: string, size: number, reader: ChunkReader): Promi
   try {
     for (let left = size; left > 0; ) {
       const bytes = await reader.take(left);
-      await file.writeFile(bytes).catch(failed);
+      // A hole reads as zeros, and need not be flushed.
+      for (let done = bytes.equals(ZEROS.subarray(0, bytes.length)) ? bytes.length : 0; done < bytes.length; )
+        done += (await file.write(bytes, done, undefined, size - left + done).catch(failed)).bytesWritten;
       left -= bytes.length;
     }
+    await file.truncate(size).catch(failed);
   } finally {
     await file.close();
   }

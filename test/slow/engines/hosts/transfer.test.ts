@@ -42,6 +42,14 @@ describe('a transfer', () => {
     expect(bytes.equals(await readFile(join(dir, 'back/a/b')))).toBe(true);
   });
 
+  test('copies a file with long runs of zeros', async () => {
+    const zeros = Buffer.alloc(3_000_000);
+    const bytes = Buffer.concat([zeros, randomBytes(70_000), zeros, Buffer.of(1), zeros]);
+    const files = [{ path: await put('wal', bytes), copyAs: 'wal' }];
+    await fetchData(driver('sh'), { server: SERVER, files } as never, join(dir, 'back'));
+    expect(bytes.equals(await readFile(join(dir, 'back/wal')))).toBe(true);
+  });
+
   test('never runs the input that a script has not read', async () => {
     await driver('sh').transfer(SERVER, 'true', { inputFile: await put('input', 'touch injected\n') });
     expect(existsSync(join(dir, 'injected'))).toBe(false);

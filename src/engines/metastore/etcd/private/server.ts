@@ -102,6 +102,8 @@ function buildFlags(
     ...['--listen-client-urls', client, '--advertise-client-urls', client, '--listen-peer-urls', peer],
     ...['--initial-advertise-peer-urls', peerUrl, '--initial-cluster', `${name}=${peerUrl}`],
     ...['--initial-cluster-token', token, '--initial-cluster-state', 'new'],
+    // A single member needs no time for votes, but waits for up to one election timeout at each start.
+    ...['--heartbeat-interval', '20', '--election-timeout', '200'],
     // The site's quota may be unknown, so none applies here. The plan compares the size with each member's quota.
     '--quota-backend-bytes=-1',
     ...(maxRequestBytes === undefined ? [] : ['--max-request-bytes', String(maxRequestBytes)]),
