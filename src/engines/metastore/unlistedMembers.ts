@@ -73,7 +73,8 @@ export function listUnlistedVoters(known: KnownMembers, lists: Lists): UnreadDat
 }
 
 function describeEntry({ name, address, clientUrl = 'CLIENT_URL' }: Voter): string {
-  if (name.startsWith('server.')) return 'add it to `metaStore.url` and `metaStore.members`';
+  if (name.startsWith('server.'))
+    return 'make `metaStore.url` and `metaStore.members` list it with that address, or with its `myid` if all hosts have other names there';
   const entry = { name: name.replace(/^member\./, ''), clientUrl, peerUrl: address };
   return `add ${formatYaml(entry)} to \`metaStore.members\``;
 }

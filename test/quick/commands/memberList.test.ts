@@ -106,6 +106,20 @@ describe('the members of ZooKeeper', () => {
     });
   });
 
+  test('include a voter that has moved to another host with its id', async () => {
+    const ids = { 'a.test:2181': 1, 'b.test:2181': 2, '[fd00::3]:2183': 3 };
+    const ask = async (server) => {
+      const myid = ids[formatServer(server)];
+      if (myid === undefined) throw new PortError('unavailable', { subject: 'zookeeper', message: 'down' });
+      return { myid, config: LINES };
+    };
+    expect(await locateMembers('zk://a.test,b.test,old.test/p', ask, [1, 2, 3])).toMatchObject({
+      settings: { url: 'zk://a.test:2181,b.test:2181,[fd00::3]:2183/p' },
+      unconfigured: ['server.3 (fd00::3)'],
+      voters: [{ isConfigured: true }, { isConfigured: true }, { isConfigured: false }],
+    });
+  });
+
   test('include the voters that only some servers list, as during a rolling restart', async () => {
     const sizes = { h1: 3, h2: 4, h3: 3, h4: 5, h5: 5 };
     const { unconfigured, voters } = await locateMembers('zk://h1,h2,h3/p', async ({ host }) => ({

@@ -329,6 +329,16 @@ class DrawnSite {
 
   async #copySurvivor(): Promise<string[]> {
     const survivor = this.members.hosts[this.#incident.main];
+    const { product, fates, main, habit } = this.#incident;
+    // The copy of a running server may be older than its data, or that of another server.
+    if (product === 'zookeeper' && fates[main] === 'runs' && habit === undefined) {
+      const { stdout } = await run(this, [
+        'force-new-cluster',
+        '--json',
+        ...(await copyByHand(this, survivor)),
+      ]);
+      expect(JSON.parse(stdout).needs, stdout).toContain(`--set-aside ${survivor.name}`);
+    }
     await kill(survivor, this.members.site);
     return await copyByHand(this, survivor);
   }

@@ -32,8 +32,8 @@ export const withPastedCommands: Recover = async (cluster, survivor) => {
   const { site, hosts } = cluster.members;
   const isEtcd = !['init script', 'own unit'].includes(site.settings);
   const servesSnapshot = isEtcd && site.survivor === 'runs';
-  // A restarted etcd keeps logging elections, so its host would not recognise the copy.
-  if (isEtcd && !servesSnapshot) await survivor.run(`systemctl stop ${site.unit}`);
+  // A restarted etcd keeps logging elections, so its host would not recognise the copy. ZooKeeper would drop its data.
+  if (!servesSnapshot) await survivor.run(`systemctl stop ${site.unit}`);
   const flags = servesSnapshot ? ['--set-aside', survivor.name] : await copyByHand(cluster, survivor);
   return await runAndPaste(cluster, hosts, [...FORCE, ...flags]);
 };

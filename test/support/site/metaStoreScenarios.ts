@@ -44,7 +44,7 @@ function lostMajority(product: 'etcd' | 'zookeeper', access: 'ssh' | 'pasted'): 
           [/Where on this machine is a snapshot/, ''],
         ],
         chores: [
-          [/Stop m2 before you copy/, () => survivor.run('systemctl stop etcd')],
+          [/Stop (m|zk)2 before you copy/, () => survivor.run(`systemctl stop ${members.site.unit}`)],
           [WHERE_IS_THE_COPY, () => site.admin.run(copy)],
         ],
         consents: DESTROYED,

@@ -68,7 +68,7 @@ function findData({ programDir = '/usr/local/bin' }: Partial<MemberLayout>): str
 }
 
 /** Ignores a value that is relative or contains a variable. */
-function checkSettings(): string[] {
+function checkSettings({ name, peerUrl }: EtcdMemberConfig): string[] {
   return [
     'text=$(settings etcd)',
     'setting() { echo "$text" | tr -d "\\042\\047" | grep -v "^ *#" | grep -oiE "$1[=: ]+[^ ]+" | tail -n 1 | ' +
@@ -79,6 +79,10 @@ function checkSettings(): string[] {
       'fail "etcd uses $1; set the $3 of this member, and plan again"; }',
     'same "$(setting data.dir)" "$data" dataDir',
     `same "$(setting wal.dir)" "\${logs:-$data/member/wal}" walDir`,
+    'urls=$(echo "$text" | tr -d "\\042\\047" | grep -v "^ *#" | grep -oiE "initial.advertise.peer.urls[=: ]+[^ ]+" | tail -n 1 | ' +
+      'grep -v "[$]" | sed "s/^[^=: ]*[=: ]*//")',
+    `[ -z "$urls" ] || echo "$urls" | tr , "\\n" | sed "s,/*\\$,," | grep -qxF ${scriptText([peerUrl])} || ` +
+      `fail "this etcd has the peer URL $urls, so this is not the host of ${name}, or the peerUrl of that member is wrong"`,
     // A flag needs no value. The last setting wins.
     `! echo "$text" | tr -d "\\042\\047" | grep -v "^ *#" | grep -oiE "force.new.cluster(=[^ ]*|: *[^ ]*| |$)" | tail -n 1 | ` +
       'grep -qiE "cluster( ?|[=:] *(true|t|1))$" || ' +

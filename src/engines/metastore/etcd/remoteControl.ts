@@ -42,8 +42,8 @@ export class RemoteControl implements MemberControl {
       check: ({ isLogDirUnknown }) => (isLogDirUnknown ? [REQUIRE_OWN_LOG] : []),
       prepare: ({ programDir = '/usr/local/bin' }) => [
         `PATH=$PATH:${scriptText([programDir])}`,
-        'ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore $input --data-dir $new/restored ' +
-          scriptText(flags),
+        'said=$(ETCDCTL_API=3 "$(command -v etcdutl || echo etcdctl)" snapshot restore $input --data-dir $new/restored ' +
+          `${scriptText(flags)} 2>&1) || fail "$said"`,
         'mv $new/restored/member $new',
       ],
     });

@@ -42,7 +42,7 @@ function checkOldData({ name, expected: { oldData, digests }, isByHand }: Guard)
       '[ -z "$file" ]',
       isByHand && `[ "$set_aside" = ${member} ]`,
       digests.length > 0 && `sha256sum <"$file" | grep -qE "^(${digests.join('|')})"`,
-      'fail "$data holds data that the plan does not cover. To use it, stop all members, copy that directory, ' +
+      'fail "$data holds data that the plan does not cover, or says that it does not restore. If you have passed no copy of it, stop all members, copy that directory, ' +
         `and repeat force-new-cluster with --data-dir, and with --replace for each member that has got new data. To set it aside, ${consent}."`,
     ).join(' || '),
   ];

@@ -1,4 +1,5 @@
 import { stat } from 'node:fs/promises';
+import { basename } from 'node:path';
 import { scriptText } from '../../../core/commandLine.ts';
 import { digestFile } from './digests.ts';
 import type { MemberLayout, MemberProduct, NewData } from './product.ts';
@@ -69,7 +70,7 @@ export function startScript({ product, name, runId, directories }: Installation)
     'fail() { echo "$*" >&2; exit 1; }',
     ...directories,
     `marker=$data/${product.stateDir}/recovered-$run`,
-    `[ ! -e "$marker" ] || grep -qxF ${scriptText([name])} "$marker" || fail "this is the host of $(cat "$marker")"`,
+    `[ ! -e "$marker" ] || grep -qxF ${scriptText([name])} "$marker" || fail "this host has the new data of $(cat "$marker"). If that is a mistake, stop its member, interrupt vlog-dr, and run force-new-cluster again."`,
   ];
 }
 
@@ -80,7 +81,7 @@ async function receiveInput(path: string): Promise<string[]> {
 
 /** The digest catches a broken transfer, and a file that an earlier recovery left under the same name. */
 export async function checkInput(original: string, copy: string): Promise<string> {
-  return `sha256sum <${copy} | grep -q ^${await digestFile(original)} || fail "this is not the file of run $run"`;
+  return `sha256sum <${copy} | grep -q ^${await digestFile(original)} || fail "this is not the ${basename(original)} of run $run, or only a part of it; copy it again"`;
 }
 
 export function checkMounts(stateDir: string): string {

@@ -49,26 +49,32 @@ export function listUnconfigured<V extends Voter>(
 
 /**
  * A server without a `myid` may be known to the ensemble by another host name, so each one accounts for a voter. If
- * most servers have the same host name in both places, a different one is more likely to be a replacement.
+ * most servers have the same host name in both places, a different one is more likely to be a replacement,
+ * even if it has taken over the `myid`.
  */
 function listUnconfiguredServers<V extends Voter>(
   config: ZooKeeperMetaStoreConfig,
   voters: readonly V[],
 ): V[] {
   const { servers } = parseZooKeeperUrl(config.url);
+  const sameHosts = servers.filter(({ host }) => voters.some(({ address }) => address === host));
+  const usesSameNames = isMajority(sameHosts.length, servers.length);
   const unmatched = [...voters];
   let unidentified = 0;
   for (const [index, { myid }] of listZooKeeperMembers(config).entries()) {
-    const at = unmatched.findIndex(({ name, address }) =>
-      myid === undefined ? address === servers[index]?.host : name === `server.${myid}`,
-    );
+    const at = unmatched.findIndex(({ name, address }) => {
+      const isSameHost = address === servers[index]?.host;
+      if (myid === undefined) return isSameHost;
+      return name === `server.${myid}` && (isSameHost || !usesSameNames || isWildcard(address));
+    });
     if (at >= 0) unmatched.splice(at, 1);
     else if (myid === undefined) unidentified += 1;
   }
   if (unmatched.length > unidentified) return unmatched;
-  const sameHosts = servers.filter(({ host }) => voters.some(({ address }) => address === host));
-  // A server's own line may have a wildcard instead of its address.
-  return isMajority(sameHosts.length, servers.length)
-    ? unmatched.filter(({ address }) => !['0.0.0.0', '::'].includes(address))
-    : [];
+  return usesSameNames ? unmatched.filter(({ address }) => !isWildcard(address)) : [];
+}
+
+/** A server's own line may have a wildcard instead of its address. */
+function isWildcard(address: string): boolean {
+  return address === '0.0.0.0' || address === '::';
 }

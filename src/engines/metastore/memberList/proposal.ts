@@ -5,7 +5,7 @@ import { formatSettings, type MemberList } from './memberList.ts';
 type Entry = Readonly<Record<string, unknown>>;
 
 /** The settings that identify a member, in the order of their reliability. A name may pass to another host. */
-const ADDRESSES = ['peerUrl', 'clientUrl', 'address'];
+const ADDRESSES = ['peerUrl', 'clientUrl', 'address', 'myid'];
 
 /**
  * Returns the settings that list the store's members, and a sentence about those that only the operator knows. The

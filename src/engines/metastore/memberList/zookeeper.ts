@@ -1,4 +1,5 @@
 import type { ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
+import { listZooKeeperMembers } from '../../../config/zookeeperMetaStore.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
 import {
   formatServer,
@@ -40,7 +41,7 @@ export function readZooKeeperMembers(
 ): Promise<MemberList> {
   const { usesTls } = parseZooKeeperUrl(config.url);
   const options = { timeoutMs, auth: loginNow(config), tls: credentialsNow(config) };
-  return locateMembers(config.url, async (server) => {
+  const ask = async (server: ZooKeeperServer): Promise<ServerReply> => {
     const url = formatZooKeeperUrl({ servers: [server], root: '', usesTls });
     const session = new ZooKeeperSession({ ...options, url });
     try {
@@ -59,16 +60,23 @@ export function readZooKeeperMembers(
     } finally {
       await session.close();
     }
-  });
+  };
+  return locateMembers(
+    config.url,
+    ask,
+    listZooKeeperMembers(config).map(({ myid }) => myid),
+  );
 }
 
 /**
  * Matches the servers of the URL with the `server.N` lines, which may use other host names and usually lack
  * the client ports. A participant that the URL omits is added only if it answers with the expected id.
+ * `ids` are the configured ids of the URL's servers.
  */
 export async function locateMembers(
   url: string,
   ask: (server: ZooKeeperServer) => Promise<ServerReply>,
+  ids: readonly (number | undefined)[] = [],
 ): Promise<MemberList> {
   const address = parseZooKeeperUrl(url);
   const results = await Promise.all(address.servers.map((server) => attempt(() => ask(server))));
@@ -92,29 +100,35 @@ export async function locateMembers(
     // A standalone server has no lines, and its id means nothing.
     return { server, myid: reply?.config ? reply.myid : findByHost(unanswered, server) };
   });
-  // A server that could not be identified may be any of the remaining participants.
-  const isIdentified = found.every(({ myid }) => myid !== undefined);
-  const omitted = isIdentified
-    ? participants.filter(({ myid }) => !found.some((one) => one.myid === myid))
-    : [];
+  const configured = found.map(({ myid }) => myid);
+  // A server that could not be identified may be any of the remaining participants, unless that one answers elsewhere.
+  const isIdentified = !configured.includes(undefined);
+  const remaining = participants.filter(({ myid }) => !configured.includes(myid));
+  const omitted: Participant[] = [];
   const unlocated: Participant[] = [];
-  for (const participant of omitted) {
+  for (const participant of remaining) {
     const { myid, host, clientPort = address.servers[0]?.port ?? 0 } = participant;
     const server = { host, port: clientPort };
     const reply = await attempt(() => ask(server));
-    if (!isPortError(reply) && reply.config !== '' && reply.myid === myid) {
-      found.push({ server, myid });
-      omitted.push(...addNew(reply.config).filter((added) => !found.some((one) => one.myid === added.myid)));
-    } else unlocated.push(participant);
+    const isLocated = !isPortError(reply) && reply.config !== '' && reply.myid === myid;
+    if (isLocated || isIdentified) omitted.push(participant);
+    if (isLocated) {
+      // The participant has moved if a silent address has its id.
+      const former = found.findIndex((one, at) => one.myid === undefined && ids[at] === myid);
+      found[former < 0 ? found.length : former] = { server, myid };
+      remaining.push(
+        ...addNew(reply.config).filter((added) => !found.some((one) => one.myid === added.myid)),
+      );
+    } else if (isIdentified) unlocated.push(participant);
   }
   const members = found
     .filter(({ myid }) => myid && found.filter((one) => one.myid === myid).length === 1)
     .map(({ server, myid }) => ({ name: `zk${myid}`, address: formatServer(server), myid }));
   const servers = found.map(({ server }) => server);
-  const isExtended = servers.length > address.servers.length;
+  const isChanged = servers.some((server) => !address.servers.includes(server));
   const complete = formatZooKeeperUrl({ ...address, servers });
   return {
-    settings: { ...(isExtended && { url: complete }), members },
+    settings: { ...(isChanged && { url: complete }), members },
     unlocated: unlocated.map(toVoter).map(describeVoter),
     unconfigured: omitted.map(toVoter).map(describeVoter),
     identity: identify(config, url),
@@ -125,7 +139,7 @@ export async function locateMembers(
         return zxid === undefined ? [] : [[formatServer(server), String(zxid)]];
       }),
     ),
-    voters: participants.map((one) => ({ ...toVoter(one), isConfigured: !omitted.includes(one) })),
+    voters: participants.map((one) => ({ ...toVoter(one), isConfigured: configured.includes(one.myid) })),
   };
 }
 

@@ -66,3 +66,11 @@ export function findUnseenRisk(
   const isUnseen = data.kind === 'unknown' || data.kind === 'inaccessible';
   return start !== 'running' && host?.state === 'blocked' && isUnseen ? 'unread' : undefined;
 }
+
+/**
+ * A running ZooKeeper server joins the new ensemble by itself, and drops its data before the script for its host can
+ * compare that with the operator's copies.
+ */
+export function findJoiningRisk({ member, data }: HostObservation): 'unread' | undefined {
+  return member.state === 'alone' && data.kind === 'inaccessible' ? 'unread' : undefined;
+}

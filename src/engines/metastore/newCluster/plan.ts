@@ -10,7 +10,13 @@ import type { MetaStoreRemains } from '../remains.ts';
 import type { FoundSurvivor } from '../survivors.ts';
 import { findDefect, findListing, listMembership } from './clusters.ts';
 import { type Changes, converge, type Host } from './converge.ts';
-import { classifyHost, findRisk, findUnseenRisk, type HostObservation } from './hostStates.ts';
+import {
+  classifyHost,
+  findJoiningRisk,
+  findRisk,
+  findUnseenRisk,
+  type HostObservation,
+} from './hostStates.ts';
 import { describeHostProblems, listUrgentTasks } from './problems.ts';
 import type { NewMetaStore, Placement, PlannedHost, PlannedMember, PlannedRemains } from './schema.ts';
 
@@ -106,7 +112,8 @@ function describeHost(
   const isListed = listing !== undefined && !removals.some(({ id }) => id === listing.id);
   const isChanged = founders.includes(name) || additions.includes(name);
   // A ZooKeeper server without a quorum joins the new ensemble by itself, and drops its own data.
-  const losesData = isChanged || (engine === 'zookeeper' && start !== 'running' && member.state === 'alone');
+  const joinsByItself = engine === 'zookeeper' && start !== 'running' && member.state === 'alone';
+  const losesData = isChanged || joinsByItself;
   // The host of a running survivor must still show that its data is in the expected directory.
   const isReadLive = engine === 'etcd' && member.state === 'alone' && data.kind === 'read' && !data.isUnique;
   const isGivenUp = replace.includes(name) || (setAside.includes(name) && !isReadLive);
@@ -120,7 +127,7 @@ function describeHost(
       risk: replace.includes(name)
         ? undefined
         : losesData
-          ? findRisk(host, start, hasShrunk)
+          ? (findRisk(host, start, hasShrunk) ?? (joinsByItself ? findJoiningRisk(host) : undefined))
           : findUnseenRisk(host, start),
       keyCount: state === 'own cluster' && data.kind === 'none' ? member.keyCount : undefined,
       defect: state === 'own cluster' ? findDefect([member], members.length) : undefined,

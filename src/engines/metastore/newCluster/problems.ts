@@ -59,13 +59,17 @@ function listKeptHosts({ hosts = [], serving }: NewMetaStore): MemberHost[] {
 }
 
 function describeNotRestored(
-  { members, survivors }: NewMetaStore,
+  { members, survivors, hosts = [] }: NewMetaStore,
   { name, otherKeys }: NewMetaStore['survivors'][number],
 ): string {
   const notRestored = `${name} holds ${plural(otherKeys, 'key')} of other applications, but is not restored`;
   const chosen = survivors.find((one) => one.chosen && one.origin !== 'member');
   if (chosen !== undefined)
-    return `${notRestored}, because ${chosen.name} is newer. To restore it instead, omit ${chosen.name}.`;
+    return listOf(
+      `${notRestored}, because ${chosen.name} is newer. To restore it instead, omit ${chosen.name}.`,
+      hosts.some(({ state }) => state === 'unchecked') &&
+        'Otherwise the script for its host needs --set-aside.',
+    ).join(' ');
   const replaceAll = shellText(['--replace', members.map((member) => member.name).join(',')]);
   return (
     `${notRestored}, because the ` +
@@ -107,6 +111,16 @@ function askForData(made: NewMetaStore): string | undefined {
   );
 }
 
+/** The ZooKeeper servers without a quorum whose data only the operator can reach. */
+function listRunningUnread({ engine, members, hosts = [], hostStates = [] }: NewMetaStore): string[] {
+  if (engine !== 'zookeeper') return [];
+  return hostStates
+    .filter(({ risk }) => risk === 'unread')
+    .map(({ name }) => name)
+    .filter((name) => members.some((one) => one.name === name && one.state === 'alone'))
+    .filter((name) => hosts.some((one) => one.name === name && one.state === 'unchecked'));
+}
+
 const WHERE_IS_THE_COPY = "Where on this machine is a copy of a surviving member's data directory?";
 
 /** The copies that the operator may have, if the plan could not read the data on the members' hosts. */
@@ -124,11 +138,15 @@ export function listMissingCopies(made: NewMetaStore, isRefilled = false): Missi
   const lacksOldData = made.start === 'empty' || isRefilled;
   if (!lacksOldData) return [];
   if (made.hosts === undefined) return [];
+  const toStop = listRunningUnread(made);
   const ifOmitted = 'Without a copy, the data of other applications is lost.';
   return listOf(
     listUninspected(made).length > 0 && {
       flag: '--data-dir',
-      question: WHERE_IS_THE_COPY,
+      question: listOf(
+        toStop.length > 0 && `Stop ${listed(toStop)} before you copy.`,
+        WHERE_IS_THE_COPY,
+      ).join(' '),
       ifOmitted,
     },
     { flag: '--snapshot', question: 'Where on this machine is a snapshot of the old MetaStore?', ifOmitted },
@@ -143,6 +161,11 @@ function describeRisk(made: NewMetaStore, host: PlannedHost): string | undefined
     case undefined:
       return undefined;
     case 'unread':
+      if (listRunningUnread(made).includes(name))
+        return (
+          `${name} is running, and would drop its data when it joins the new ensemble. Stop it, and pass a copy ` +
+          `of any data that it has with --data-dir. Or give up that data with ${consent}.`
+        );
       return (
         `${name} ${isSeen ? 'holds' : 'may hold'} data that could not be read, and that may exist nowhere else. ` +
         `Fix the cause, or set that data aside with ${consent}.`

@@ -55,7 +55,7 @@ export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
 };
 
 function checkSettings(
-  { hasPeers }: ZooKeeperMemberConfig,
+  { hasPeers, myid, name }: ZooKeeperMemberConfig,
   known?: KnownVoters<ZooKeeperMemberConfig>,
 ): string[] {
   const advice = 'of this member, and plan again';
@@ -66,31 +66,40 @@ function checkSettings(
     hasPeers &&
       '[ ! -r "$config" ] || grep -q "^ *dynamicConfigFile" "$config" || [ "$(grep -c "^ *server[.]" "$config")" -gt 1 ] || ' +
         'fail "$config has no server.N lines for the other members"',
+    myid !== undefined &&
+      `! grep -qs "[0-9]" "$data/myid" || [ "$(tr -dc 0-9 <"$data/myid")" -eq ${myid} ] || ` +
+        `fail "this is not the host of ${name}, because $data/myid does not say ${myid}"`,
     ...(known === undefined ? [] : checkVoters(known)),
   );
 }
 
 /**
- * Another voter would join the new ensemble, and drop data that only it has. It may have replaced a known one, so
- * each line must have a known id or host.
+ * Another voter would join the new ensemble, and drop data that only it has. It may have replaced a known one, and
+ * even taken over its id. Ids therefore count only if the ensemble has other names for most of the hosts.
  */
 function checkVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
   const ids = [
     ...members.flatMap(({ myid }) => (myid ? `server.${myid}` : [])),
     ...others.map(({ name }) => name),
   ];
-  const hosts = [...members.map(({ address }) => readHost(address)), ...others.map(({ address }) => address)];
-  const patterns = [...ids.map((id) => `${id}=`), ...hosts.flatMap((host) => [`=${host}:`, `=${host}.`])];
-  const grep = scriptText(['grep', '-cF', ...patterns.flatMap((pattern) => ['-e', pattern])]);
-  return [
-    'voters() { [ ! -r "$config" ] || tr -d " " <"$config" | grep "^server[.]" | grep -v :observer; }',
-    'named=$(voters | grep -vcF =0.0.0.0: || :)',
-    `known=$(voters | grep -vF =0.0.0.0: | ${grep} || :)`,
-    `[ "$(voters | wc -l)" -le ${members.length + others.length} ] && [ $known = $named ] || ` +
-      'fail "$config lists servers that vlog-dr does not know, and that may have the newest data. ' +
-      'List every server in metaStore.url and metaStore.members, each with its myid, and plan again. ' +
-      'If they are permanently lost, correct the server.N lines on every host instead, and run this script again."',
+  const hosts = [
+    ...members.map(({ address }) => readHost(address)),
+    ...others.map(({ address }) => address),
+    '0.0.0.0',
   ];
+  const without = (patterns: readonly string[]): string =>
+    `{ ${scriptText(['grep', '-vF', ...patterns.flatMap((pattern) => ['-e', pattern])])} || :; }`;
+  const unnamed = `voters | ${without(hosts.flatMap((host) => [`=${host}:`, `=${host}.`, `=[${host}]`]))}`;
+  return listOf(
+    'voters() { [ ! -r "$config" ] || tr -d " " <"$config" | grep "^server[.]" | grep -v :observer || :; }',
+    `unknown=$(${unnamed})`,
+    ids.length > 0 &&
+      `[ $((2 * $(${unnamed} | wc -l))) -lt "$(voters | wc -l)" ] || unknown=$(${unnamed} | ${without(ids.map((id) => `${id}=`))})`,
+    `[ "$(voters | wc -l)" -le ${members.length + others.length} ] || unknown=\${unknown:-$(voters)}`,
+    '[ -z "$unknown" ] || fail "$config lists servers that vlog-dr does not know, and that may have the newest data:" $unknown. ' +
+      '"List every server in metaStore.url and metaStore.members, with the same host and its myid, and plan again." ' +
+      '"If they are permanently lost, correct the server.N lines on every host instead, and run this script again."',
+  );
 }
 
 /**

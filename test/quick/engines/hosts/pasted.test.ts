@@ -42,6 +42,8 @@ async function paste(
     dataDir: join(dir, 'data'),
     configFile: join(dir, 'zoo.cfg'),
     hasPeers: true,
+    myid: 1,
+    peerUrl: 'http://m1.invalid:2380',
   };
   const notes: string[] = [];
   const reporter = { note: (text: string) => notes.push(text) };
@@ -98,7 +100,11 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
   const others = [2, 3].map((myid) => ({ name: `server.${myid}`, address: `m${myid}.invalid` }));
   test.each([
     ['1=m1.invalid 2=m2.invalid 3=m3.invalid', false],
-    ['1=m1.invalid 2=renamed 3=m3.invalid 4=observer:1:2:observer', false],
+    ['1=m1.invalid 2=m2.invalid 3=m3.invalid 4=observer:1:2:observer', false],
+    ['1=a 2=b 3=c', false],
+    ['1=0.0.0.0 2=b 3=c', false],
+    ['1=m1.invalid 2=moved 3=m3.invalid', true],
+    ['1=0.0.0.0 2=moved 3=m3.invalid', true],
     ['7=a 8=b 9=c', true],
     ['1=0.0.0.0 2=m2.invalid 3=m3.invalid', false],
     ['1=m1.invalid 2=m2.invalid 3=m3.invalid 4=added', true],
@@ -144,6 +150,26 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
     const command = `ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd ${flags} ; ignore_errors=no }`;
     await put('unit', `${command}\nEnvironmentFiles=@/defaults (ignore_errors=yes)\n`);
     expect(await paste('etcd')).toEqual(isSet ? expect.stringContaining('remove force-new-cluster') : '');
+  });
+
+  test.each([
+    ['ETCD_INITIAL_ADVERTISE_PEER_URLS="http://other:2380,http://m1.invalid:2380/"', ''],
+    ['ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$HOST:2380', ''],
+    ['ETCD_INITIAL_ADVERTISE_PEER_URLS=http://m2.invalid:2380', 'this is not the host of m1'],
+  ])('recognises the host of another etcd member by %s', async (variables, error) => {
+    await put('defaults', `${variables}\n`);
+    await put(
+      'unit',
+      'ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd ; }\nEnvironmentFiles=@/defaults\n',
+    );
+    expect(await paste('etcd')).toEqual(error && expect.stringContaining(error));
+  });
+
+  test('recognises the host of another ZooKeeper server', async () => {
+    await put('data/myid', '2\n');
+    expect(await paste('zookeeper')).toContain('this is not the host of m1');
+    await put('data/myid', '1\r\n');
+    expect(await paste('zookeeper')).toBe('');
   });
 
   test('refuses a ZooKeeper that has another configuration file, or would run alone', async () => {

@@ -20,6 +20,36 @@ test.each([
   ).toEqual(missing);
 });
 
+test.each([
+  [['a', 'b', 'd'], ['d']],
+  [['0.0.0.0', 'b', 'c'], []],
+  [['peer-a', 'peer-b', 'peer-c'], []],
+])('among the voters %j with configured ids, the configuration lacks %j', (hosts, missing) => {
+  const members = ['a', 'b', 'c'].map((name, at) => ({ name, address: `${name}:2181`, myid: at + 1 }));
+  const metaStore = { kind: 'zookeeper', url: 'zk://a:2181,b:2181,c:2181/logs', members };
+  const unconfigured = listUnconfigured(metaStore as never, toVoters(hosts), { isRecorded: false });
+  expect(unconfigured.map(({ address }) => address)).toEqual(missing);
+});
+
+test('a running server whose data was not read needs a consent, even if a copy was passed', () => {
+  const names = ['a', 'b', 'c', 'd', 'e'];
+  const running = ['a', 'd'];
+  const { hostStates } = placeMembers(
+    {
+      engine: 'zookeeper',
+      growTo: 5,
+      members: names.map((name) => ({ name, peers: [], state: running.includes(name) ? 'alone' : 'silent' })),
+      hosts: names.map((name) => ({ name, state: 'unchecked' })),
+      serving: [],
+      chosen: { origin: 'data directory', name: '/copy' },
+      data: new Map(running.map((name) => [name, { kind: 'inaccessible' }])),
+      digests: [],
+    } as never,
+    'survivor',
+  );
+  expect(hostStates.filter(({ risk }) => risk === 'unread').map(({ name }) => name)).toEqual(running);
+});
+
 test('a new ensemble is refused if its servers are no majority of the voters in their settings', () => {
   const names = ['a', 'b', 'c'];
   const place = (voters: string[]) => () =>

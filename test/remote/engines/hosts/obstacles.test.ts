@@ -270,7 +270,7 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
           await m1.write(`/root/${basename(script)}`, await readFile(script));
           expect((await m1.shell(block, 'bash')).output).toContain('Copy recovered.db into');
           await m1.write('/root/recovered.db', 'from an earlier recovery');
-          expect((await m1.shell(block, 'bash')).output).toContain('this is not the file of run');
+          expect((await m1.shell(block, 'bash')).output).toContain('this is not the recovered.db of run');
           expect([await inode(m1), await m1.run('systemctl is-active etcd')]).toEqual([old, 'active']);
           await rm(m1.path('/root/recovered.db'));
         }
@@ -278,7 +278,7 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
         if (host !== m3) return;
         const [own, others] = [await inode(m3), await inode(m1)];
         await pasteBlock(m3, block);
-        await expect(pasteBlock(m1, block)).rejects.toThrow('this is the host of m1');
+        await expect(pasteBlock(m1, block)).rejects.toThrow('this host has the new data of m1');
         expect([await inode(m3), await inode(m1)]).toEqual([own, others]);
         expect(await m1.run('systemctl is-active etcd')).toBe('active');
       });
