@@ -2,7 +2,7 @@ import { NextCommand } from '../../../core/commandLine.ts';
 import { type ConsentFlag, hasConsent } from '../../../core/consent.ts';
 import { isMajority } from '../../../core/placement/tolerance.ts';
 import { inflect, listed } from '../../../core/text.ts';
-import { listUninspected } from './problems.ts';
+import { listRunningUnread, listUninspected } from './problems.ts';
 import type { NewMetaStore, PlannedHost } from './schema.ts';
 
 /**
@@ -43,6 +43,9 @@ function adviseOnRisks(
   const host = hostStates.find(({ name, risk }) => risk && !hasConsent(given, 'set-aside', name));
   if (host === undefined) return undefined;
   const { name, risk, state } = host;
+  const running = listRunningUnread(made);
+  if (running.includes(name))
+    return `stop ${listed(running)}, pass a copy of any data with --data-dir, and plan again: \`${command}\``;
   if (risk === 'unread')
     return (
       confirmCopy(name) ??

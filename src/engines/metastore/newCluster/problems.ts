@@ -112,7 +112,7 @@ function askForData(made: NewMetaStore): string | undefined {
 }
 
 /** The ZooKeeper servers without a quorum whose data only the operator can reach. */
-function listRunningUnread({ engine, members, hosts = [], hostStates = [] }: NewMetaStore): string[] {
+export function listRunningUnread({ engine, members, hosts = [], hostStates = [] }: NewMetaStore): string[] {
   if (engine !== 'zookeeper') return [];
   return hostStates
     .filter(({ risk }) => risk === 'unread')

@@ -38,7 +38,13 @@ test('a running server whose data was not read needs a consent, even if a copy w
     {
       engine: 'zookeeper',
       growTo: 5,
-      members: names.map((name) => ({ name, peers: [], state: running.includes(name) ? 'alone' : 'silent' })),
+      members: names.map((name) => ({
+        name,
+        clientUrl: name,
+        peerUrl: name,
+        peers: [],
+        state: running.includes(name) ? 'alone' : 'silent',
+      })),
       hosts: names.map((name) => ({ name, state: 'unchecked' })),
       serving: [],
       chosen: { origin: 'data directory', name: '/copy' },
