@@ -65,6 +65,10 @@ async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes
   const resticBackup = await measureCost(() => restic('backup', original));
   const [stored, resticStored] = [await measureStored(s3, 'encrypted'), await measureStored(s3, 'restic')];
 
+  say(`${name}: checking`);
+  const check = await measureCost(() => vlogDr(['backups', 'verify', ...config]));
+  const resticCheck = await measureCost(() => restic('check', '--read-data'));
+
   say(`${name}: restoring`);
   await cluster.sandbox('wipe', ...holders);
   let peakMb = 0;
@@ -88,6 +92,7 @@ async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes
     compare(`${name}: stored size`, stored, ['restic', resticStored], content.storedBytes),
     compare(`${name}: backup`, rate(backup), ['restic', rate(resticBackup)]),
     compare(`${name}: backup, CPU time`, cpu(backup), ['restic', cpu(resticBackup)], GOAL.backupCpu),
+    compare(`${name}: \`backups verify\`, CPU time`, cpu(check), ['restic', cpu(resticCheck)]),
     compare(`${name}: restore to a file`, rate(restore), ['restic', rate(resticRestore)]),
     compare(`${name}: restore, CPU time`, cpu(restore), ['restic', cpu(resticRestore)], GOAL.restoreCpu),
     atMost(`${name}: restore, peak memory`, single(peakMb, 'MB'), GOAL.restoreMb),

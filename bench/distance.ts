@@ -12,6 +12,7 @@ import { single } from './harness/measure.ts';
 const GOAL = {
   inSeries: { backup: 120, rebuild: 140, restore: 250, tinyRestore: 25 },
   firstAppendSeconds: 10,
+  forceSeconds: 14,
   momentSeconds: 5,
   megabytes: 500,
   mibPerRoundTrip: 8,
@@ -53,10 +54,11 @@ async function withSite(setting: Setting, logs: number, measure: (site: FarSite)
 }
 
 function describe(what: string, { traffic, ms }: FarRun, most?: number): Line[] {
+  const time = { what: `${what}: time`, ours: single(ms / 1_000, 's') };
   const inSeries = single(traffic.without(MEMBER_POLLS).inSeries, 'in series');
   return [
     most === undefined ? { what, ours: inSeries } : atMost(what, inSeries, most),
-    { what: `${what}: time`, ours: single(ms / 1_000, 's') },
+    what.includes('force-new-cluster') ? atMost(time.what, time.ours, GOAL.forceSeconds) : time,
   ];
 }
 

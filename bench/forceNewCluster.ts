@@ -3,12 +3,12 @@ import { findHostPrograms, Lab } from '../test/support/hosts/lab.ts';
 import { NativeCluster } from '../test/support/hosts/nativeCluster.ts';
 import type { Benchmark } from './harness/benchmark.ts';
 import { requireEtcd } from './harness/etcdPeer.ts';
-import { atMost, compare } from './harness/lines.ts';
+import { compare } from './harness/lines.ts';
 import { statisticsOf, timed } from './harness/measure.ts';
 import { runProgram, vlogDr } from './harness/programs.ts';
 
 const FORCE = ['force-new-cluster', '--old-metastore-destroyed', '--apply', '--yes'];
-const GOAL_MS = 30_000;
+const GOAL = { most: 4 };
 const DATA_DIR = '/var/lib/etcd/default';
 
 /** Debian's package with its defaults. */
@@ -51,11 +51,9 @@ export const forceNewCluster: Benchmark = {
       await loseTwoDisks(cluster);
       theirs.push((await runProgram('/bin/sh', ['-ec', writeScript(cluster)])).ms);
     }
-    const line = atMost('two of three etcd members lost, over ssh', await statisticsOf(ours), GOAL_MS);
+    const peer = ["etcd's procedure", await statisticsOf(theirs)] as const;
     return {
-      lines: [
-        { ...line, ...compare(line.what, line.ours, ["etcd's procedure", await statisticsOf(theirs)]) },
-      ],
+      lines: [compare('two of three etcd members lost, over ssh', await statisticsOf(ours), peer, GOAL)],
     };
   },
 };

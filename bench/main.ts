@@ -4,8 +4,10 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { append } from './append.ts';
 import { backupFollow } from './backupFollow.ts';
+import { checks } from './checks.ts';
 import { data } from './data.ts';
 import { distance } from './distance.ts';
+import { everyday } from './everyday.ts';
 import { forceNewCluster } from './forceNewCluster.ts';
 import type { Benchmark, Outcome, Setting } from './harness/benchmark.ts';
 import { describeMachine } from './harness/machine.ts';
@@ -41,6 +43,8 @@ const BENCHMARKS: readonly Benchmark[] = [
   nativeArchive,
   nativeAge,
   data,
+  checks,
+  everyday,
   totalLoss,
   distance,
   restateArchive,

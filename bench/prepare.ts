@@ -1,4 +1,4 @@
-import { buildBaseline } from './harness/baseline.ts';
+import { BASELINE, buildBaseline, EVERYDAY_BASELINE } from './harness/baseline.ts';
 
 // After this, the benchmarks can run without a network.
-await buildBaseline();
+for (const release of [BASELINE, EVERYDAY_BASELINE]) await buildBaseline(release);

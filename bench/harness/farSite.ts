@@ -1,10 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { readFile, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { parse, stringify } from 'yaml';
 import { type LogId, logId } from '../../src/core/ids.ts';
 import { type Connection, openLog } from '../../src/engines/native/connection.ts';
 import type { VirtualLog } from '../../src/log/client/virtualLog.ts';
 import { parseSummary } from '../../src/repository/native/moments/format.ts';
+import { PrivateKey } from '../../src/repository/signed/key.ts';
 import { keyOf } from '../../src/repository/signed/names.ts';
 import { TaskPool, toArray } from '../../src/system/concurrency.ts';
 import { systemClock } from '../../src/system/machine.ts';
@@ -30,16 +32,16 @@ const OPENED = 'Appends are accepted';
  * them. It remembers every appended entry, so that it can check a recovery.
  */
 export class FarSite {
+  readonly s3: CountingS3;
   readonly #setting: Setting;
   readonly #cluster: BenchCluster;
-  readonly #s3: CountingS3;
   readonly #machine: FarMachine;
   readonly #config: string;
   #entries = new Map<LogId, Buffer[]>();
 
   private constructor(setting: Setting, parts: readonly [BenchCluster, CountingS3, FarMachine, string]) {
     this.#setting = setting;
-    [this.#cluster, this.#s3, this.#machine, this.#config] = parts;
+    [this.#cluster, this.s3, this.#machine, this.#config] = parts;
   }
 
   static async up(setting: Setting, logs: number): Promise<FarSite> {
@@ -83,6 +85,22 @@ export class FarSite {
     });
   }
 
+  async reconfigure(): Promise<void> {
+    await this.#withEachLog((log) => log.reconfigure());
+  }
+
+  /** Signs with a new key from now on, and returns the old one, which stays trusted. */
+  async rotateKey(): Promise<string> {
+    const config = parse(await readFile(this.#config, 'utf8'));
+    const { keys } = config.repository;
+    const { key, pem } = PrivateKey.generate();
+    keys.file += '.next';
+    keys.trusted.push(key.text);
+    await writeFile(keys.file, pem, { mode: 0o600 });
+    await writeFile(this.#config, stringify(config));
+    return keys.trusted[0];
+  }
+
   /** Lets a follower archive further entries, and kills it, so that those exist only in its open batches. */
   async leaveOpenBatches(): Promise<void> {
     const place = { dir: this.#cluster.dir, config: this.#config };
@@ -108,7 +126,7 @@ export class FarSite {
     // A single backup leaves a moment too, which does not show that the follower has started.
     const startedAt = Date.now();
     const hasMoment = () =>
-      this.#s3.store.page('', '', Infinity).some((key) => readMomentTime(key) > startedAt);
+      this.s3.store.page('', '', Infinity).some((key) => readMomentTime(key) > startedAt);
     try {
       await pollUntil(systemClock, { forMs: 120_000, everyMs: 500 }, async () => hasMoment(), Boolean);
       const from = Date.now();
@@ -135,7 +153,7 @@ export class FarSite {
 
   /** Returns a function that erases all disks, and returns the bucket and the configuration to their present state. */
   async saveForTotalLoss(): Promise<() => Promise<void>> {
-    const { store } = this.#s3;
+    const { store } = this.s3;
     const listKeys = () => store.page('', '', Infinity);
     const [keys, config] = [new Set(listKeys()), await readFile(this.#config)];
     const entries = [...this.#entries].map(([id, own]) => [id, [...own]] as const);
