@@ -3,7 +3,7 @@ import { DrError, refusal } from '../core/errors.ts';
 import { hasWork } from '../plans/plan.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
-import { TOGETHER } from './context.ts';
+import { isAttended, TOGETHER } from './context.ts';
 import { DecidingScreen } from './decision.ts';
 import type { RunStep } from './format.ts';
 import { Interview } from './interview.ts';
@@ -66,13 +66,17 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
     const { consents, inputs } = interview.listOpen(made.requirements);
     const missing = [...inputs.map(({ flag }) => flag), ...consents];
     if (options.dryRun) return runner.say(describePlan(made.text, missing, isApplicable(made)));
+    // The question for an optional input says what is lost without it, and a plan with it would replace this one.
+    const asksFirst =
+      !made.refusal && isAttended(context) && inputs.every(({ ifOmitted }) => ifOmitted !== undefined);
+    if (asksFirst && (await interview.askInputs(inputs))) continue;
     // A plan that is refused for another reason than these has its cause in its text.
     if (made.refusal || (missing.length === 0 && made.requirements.isRefused)) runner.say(made.text);
     else if (missing.length === 0 && !hasWork(made.plan)) screen.showIdle(made);
     else screen.show(made);
     if (made.refusal) throw refusal(made.refusal.code, made.refusal);
     // An input changes the plan, and with it the risks that the operator is asked to accept.
-    if (await interview.askInputs(inputs)) {
+    if (!asksFirst && (await interview.askInputs(inputs))) {
       screen.forget();
       continue;
     }

@@ -14,8 +14,9 @@ import { adviseOnSilentNodes } from '../core/findings/restate/silentNodes.ts';
 import { capital, inflect, listOf, momentText, plural } from '../core/text.ts';
 import type { Choice } from '../system/ports.ts';
 import { adviseBeforePlaybook, adviseWithoutPlaybook, blocksPlaybooks } from './advice.ts';
-import { comesBefore, fitting, reasonsFor } from './choose.ts';
+import { comesBefore, fitting, NO_ANSWERS, reasonsFor } from './choose.ts';
 import { type CliRunner, createRunner } from './commandRunner.ts';
+import { holds } from './conditions.ts';
 import { madeNoProgress } from './earlierRuns.ts';
 import type { Playbook } from './format.ts';
 import { loadPlaybooks } from './library.ts';
@@ -71,7 +72,7 @@ export const guideCommand: Command<App, 'guide'> = async (app, _, given) => {
   if (assessment.verdict === 'ok') return offerPractice(guide, assessment, guidance);
   const { proposals, next } = guidance;
   if (warning !== undefined) guide.runner.say(warning);
-  if (proposals.length > 0) return proposed(guide, guidance, await choose(guide, guidance));
+  if (proposals.length > 0) return proposed(guide, assessment, guidance, await choose(guide, guidance));
   app.out.result({ proposals, next }, () => adviseWithoutPlaybook(assessment));
   return chooseExit(assessment);
 };
@@ -201,7 +202,12 @@ async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
 }
 
 /** Shows the reasons for the proposed playbook, and begins it. */
-async function proposed(guide: Guide, { proposals }: Guidance, id: string): Promise<ExitCode> {
+async function proposed(
+  guide: Guide,
+  assessment: Assessment,
+  { proposals }: Guidance,
+  id: string,
+): Promise<ExitCode> {
   const { app, options, runner, playbooks } = guide;
   const proposal = proposals.find((one) => one.playbook === id);
   const playbook = playbooks.find((one) => one.id === id);
@@ -211,7 +217,8 @@ async function proposed(guide: Guide, { proposals }: Guidance, id: string): Prom
     startPlaybook(app, chosen, { runner, playbooks, playbook, isProposed: true });
   // The playbook's own first question comes before it does anything.
   const [first] = playbook.steps;
-  if (first?.do === 'decide' && first.when === undefined) return await start(options);
+  if (first?.do === 'decide' && holds(first.when ?? {}, { assessment, ...NO_ANSWERS }))
+    return await start(options);
   for (;;) {
     const answer = await ask(guide, {
       message: 'Begin?',

@@ -47,8 +47,11 @@ export class Interview {
   /** Returns false if every input was omitted, so that the plan stays as it is. */
   async askInputs(inputs: readonly MissingInput[]): Promise<boolean> {
     const before = this.inputArguments.length;
+    const settled = new Set<string | undefined>();
     for (const input of inputs) {
       const { flag, question, ifOmitted } = input;
+      // An input that only averts the same loss as a supplied one is left to the next plan, if that still lacks it.
+      if (ifOmitted !== undefined && settled.has(ifOmitted)) continue;
       const answer = await ask(this.#context, {
         ...this.#locate(nameInput(input)),
         kind: 'text',
@@ -57,6 +60,7 @@ export class Interview {
         explanation: `The evidence does not contain this value. The step is planned again with it, as ${flag}.`,
       });
       const values = [answer].flat().filter((value) => value !== '');
+      if (values.length > 0) settled.add(ifOmitted);
       this.#inputs.set(
         nameInput(input),
         values.flatMap((value) => inputArguments(input, value)),

@@ -18,10 +18,15 @@ export interface Guided {
 
 const oneLine = (text: string) => text.replace(/\s+/g, ' ');
 
-/** Runs `guide` in a terminal of 80 by 24. The operator types each word that is asked for, and takes the default unless `keys` has others. */
+/**
+ * Runs `guide` in a terminal of 80 by 24. The operator types each word that is asked for, and takes
+ * the default unless `keys` has others.
+ * With `until`, it returns as soon as that is on the screen.
+ */
 export async function runGuide(
   sandbox: CliSandbox,
   keys: readonly [question: RegExp, ...keys: string[]][] = [],
+  until?: RegExp,
 ): Promise<Guided> {
   const terminal = await TmuxTerminal.start(`sh -c 'cd ${sandbox.dir} && node ${BIN} guide'`);
   onTestFinished(() => terminal.close());
@@ -30,7 +35,7 @@ export async function runGuide(
   for (; ; await sleep(200)) {
     const text = (await terminal.text()).trimEnd();
     const exit = /\nexit (\d+)$/.exec(text)?.[1];
-    if (exit !== undefined) {
+    if (exit !== undefined || until?.test(text)) {
       const last = oneLine(await terminal.screen());
       if (process.env.SHOW_SCREENS) console.log(text);
       return { deciding, last, exit: Number(exit), questions, transcript: text };

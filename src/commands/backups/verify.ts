@@ -2,7 +2,7 @@ import type { Cli, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { usageError } from '../../core/errors.ts';
+import { ignoreDrError, usageError } from '../../core/errors.ts';
 import { type ClusterId, logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
@@ -12,6 +12,7 @@ import { findSources } from '../../engines/native/backup/listBackups.ts';
 import { verifyBackups, verifyWithEntries } from '../../engines/native/backup/verifyBackups.ts';
 import type { ReadResults } from '../../engines/native/backup/verifyData.ts';
 import { type Connection, requireRepository } from '../../engines/native/connection.ts';
+import { previewLatest } from '../../engines/native/restore/choosePoint.ts';
 import {
   findBranches,
   findCurrentBranch,
@@ -99,6 +100,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       listEarlierClusters(repository, connection.cluster.clusterId),
     )),
   ].map(({ key, problem }) => `${key}: ${problem}`);
+  if (archive !== undefined && sources.length > 0) problems.push(...(await checkLatest(connection)));
   // No backup can repair such a batch, and none needs to, so it does not fail the check.
   const leftovers = archive === undefined ? [] : await findDamagedLeftovers(archive);
   const unneeded = leftovers.map(
@@ -137,6 +139,18 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   );
   return ok ? EXIT.done : EXIT.attention;
 };
+
+/** The moments of a replaced cluster do not make up for those of the current one, once that has backed up later entries. */
+async function checkLatest(connection: Connection): Promise<string[]> {
+  const { clusterId, name } = connection.cluster;
+  const { objection } =
+    (await ignoreDrError(() => previewLatest(openPoints(connection), { clusterId, name, isLost: true }))) ??
+    {};
+  if (objection?.code !== 'E_NOT_RESTORABLE' || objection.context.successor !== clusterId) return [];
+  return [
+    'This cluster has backed-up entries, but no moment, so `restore --to latest` would refuse. Run `vlog-dr backup` to record one.',
+  ];
+}
 
 /** The backups of logs that are still empty have no data objects, but a moment or a restore point. */
 async function hasEntries(

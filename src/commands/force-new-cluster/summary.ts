@@ -2,7 +2,7 @@ import { metaStoreTraits } from '../../core/metaStoreKinds.ts';
 import { listOf, plural } from '../../core/text.ts';
 import { describeStoreEffects } from '../../engines/metastore/newCluster/effects.ts';
 import { listPlaced } from '../../engines/metastore/newCluster/plan.ts';
-import { listHostAssumptions, listUninspected } from '../../engines/metastore/newCluster/problems.ts';
+import { listHostAssumptions } from '../../engines/metastore/newCluster/problems.ts';
 import { summarizeHosts, summarizeMembers } from '../../engines/metastore/newCluster/text.ts';
 import type { PlanSummary } from '../../plans/effects.ts';
 import { toAssumed } from '../../plans/text.ts';
@@ -28,7 +28,6 @@ export function summarizeNewCluster(plan: ForceNewClusterPlan): PlanSummary {
     ...summarizeHosts(plan),
     plan.rebuild.servers.some(({ state }) => state !== 'answered') && brief.situation.at(-1),
   );
-  // The operator cannot check the directories of the printed commands without the plan's steps.
   const doubts = [...brief.doubts, ...listHostAssumptions(plan).map(toAssumed)];
-  return { effects, brief: listUninspected(plan).length > 0 ? undefined : { situation, doubts } };
+  return { effects, brief: { situation, doubts } };
 }

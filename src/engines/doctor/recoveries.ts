@@ -10,7 +10,7 @@ import type { Drivers } from '../clusters/drivers.ts';
 import { requireMembers } from '../clusters/members.ts';
 import type { MetaStoreAdmin } from '../metastore/admin.ts';
 import { describeVoter } from '../metastore/memberList/memberList.ts';
-import { listOtherVoters } from '../metastore/unlistedMembers.ts';
+import { listUnknownVoters } from '../metastore/unlistedMembers.ts';
 import type { RestateConnection } from '../restate/connection.ts';
 import { checkMemberHosts } from './members.ts';
 import { type DoctorCheck, failed, passed, preventing, type Recovery, warned } from './result.ts';
@@ -66,7 +66,7 @@ async function checkNewCluster(
 /** Nothing else uses the members' addresses before a recovery, so a mistake in them would go unnoticed. */
 export async function judgeMembers(
   { metaStore }: AnyConfig,
-  { differences, failure }: Comparison,
+  { differences, failure, record, unrecorded }: Comparison,
   admin: Pick<MetaStoreAdmin, 'kind' | 'members' | 'inspectHosts'>,
 ): Promise<DoctorCheck> {
   const messages = differences.flatMap(({ subject, message }) => (subject === 'members' ? message : []));
@@ -75,7 +75,10 @@ export async function judgeMembers(
   // After an ensemble has grown by restarts, its first server may still publish the old list.
   const hosts = admin.kind === 'zookeeper' ? await admin.inspectHosts() : [];
   const inSettings = hosts.map(({ voters = [] }) => voters);
-  const others = listOtherVoters({ metaStore, record: undefined }, inSettings).map(describeVoter);
+  const others =
+    hosts.length === 0
+      ? []
+      : listUnknownVoters({ metaStore, record: unrecorded ?? record }, inSettings).map(describeVoter);
   if (others.length > 0)
     return failed(
       MEMBERS,

@@ -23,7 +23,7 @@ import {
   hasShrunk,
   type KnownMembers,
   listDroppedVoters,
-  listOtherVoters,
+  listExpectedVoters,
   listUnlistedVoters,
 } from './unlistedMembers.ts';
 
@@ -183,7 +183,7 @@ async function listUnread<Registers, Contents extends SurvivorCopy>(
   const logs = listUnreadLogs(survivors, members).filter(({ name }) => !replace.includes(name));
   return {
     unread: [...copies, ...logs, ...unconfigured, ...(known ? listUnlistedVoters(known, all) : [])],
-    otherVoters: known ? listOtherVoters(known, all) : [],
+    otherVoters: known ? listExpectedVoters(known, all) : [],
   };
 }
 

@@ -17,8 +17,32 @@ export interface KnownMembers {
 
 type Lists = readonly (readonly Voter[])[];
 
+/**
+ * Lists the voters that a host's settings may name besides the members. A recorded name of a configured ZooKeeper
+ * server is not among them, because it may lead to another host by now.
+ */
+export function listExpectedVoters(known: KnownMembers, lists: Lists): Voter[] {
+  const { metaStore } = known;
+  const ids =
+    metaStore.kind === 'zookeeper' ? (metaStore.members ?? []).map(({ myid }) => `server.${myid}`) : [];
+  return listOtherVoters(known, lists).filter(
+    (voter) => !(ids.includes(voter.name) && wasConfigured(known, voter)),
+  );
+}
+
+/** Lists the voters that are neither configured, nor were seen at a configured address. */
+export function listUnknownVoters(known: KnownMembers, lists: Lists): Voter[] {
+  return listOtherVoters(known, lists).filter((voter) => !wasConfigured(known, voter));
+}
+
+function wasConfigured({ record }: KnownMembers, { name, address }: Voter): boolean {
+  return (
+    record?.voters.some((one) => one.wasConfigured && one.name === name && one.address === address) === true
+  );
+}
+
 /** `lists` are the member lists in the surviving data. */
-export function listOtherVoters({ metaStore, record }: KnownMembers, lists: Lists): Voter[] {
+function listOtherVoters({ metaStore, record }: KnownMembers, lists: Lists): Voter[] {
   const recorded = record?.kind === metaStore.kind ? record.voters : [];
   // The only voter of a surviving list is the survivor itself.
   const voters = [...lists.filter(({ length }) => length > 1), recorded].flatMap((list) =>
@@ -51,10 +75,8 @@ export function hasShrunk(known: KnownMembers | undefined, serving: ServingClust
  * when its replacement has another address.
  */
 export function listUnlistedVoters(known: KnownMembers, lists: Lists): UnreadData[] {
-  const { metaStore, record } = known;
-  const isKnown = ({ name, address }: Voter): boolean =>
-    record?.voters.some((one) => one.wasConfigured && one.name === name && one.address === address) === true;
-  const unlisted = listOtherVoters(known, lists).filter((voter) => !isKnown(voter));
+  const { metaStore } = known;
+  const unlisted = listUnknownVoters(known, lists);
   const configured = metaStore.kind === 'etcd' ? (metaStore.members ?? []) : [];
   const unread = unlisted.map((voter): UnreadData => {
     const hasMoved = configured.some(({ name }) => `member.${name}` === voter.name);
@@ -74,7 +96,7 @@ export function listUnlistedVoters(known: KnownMembers, lists: Lists): UnreadDat
 
 function describeEntry({ name, address, clientUrl = 'CLIENT_URL' }: Voter): string {
   if (name.startsWith('server.'))
-    return 'make `metaStore.url` and `metaStore.members` list it with that address, or with its `myid` if all hosts have other names there';
+    return 'add it to `metaStore.url` and `metaStore.members`. If a member already has another name for it, set this one as its `host`';
   const entry = { name: name.replace(/^member\./, ''), clientUrl, peerUrl: address };
   return `add ${formatYaml(entry)} to \`metaStore.members\``;
 }

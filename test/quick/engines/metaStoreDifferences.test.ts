@@ -59,20 +59,20 @@ describe('a voter needs a consent before a recovery goes without it', () => {
     expect(listNames(members, [[1, 2, 3].map(voter), [voter(7)]])).toEqual([]);
   });
 
-  test.each([
-    [
-      'by its id',
-      [1, 2].map((myid) => ({ name: `zk${myid}`, address: `alias${myid}:2181`, myid })),
-      ['server.3'],
-    ],
-    ['by their number, if the configuration has no ids', [], ['server.1', 'server.2', 'server.3']],
-  ])('and a ZooKeeper server is recognized %s', (_, members, expected) => {
-    const voters = [1, 2, 3].map((n) => ({ name: `server.${n}`, address: `h${n}` }));
+  test('and a ZooKeeper server with another name is recognized only if a backup has seen it there', () => {
+    const toVoters = (...hosts) => hosts.map((address, at) => ({ name: `server.${at + 1}`, address }));
+    const members = [1, 2].map((myid) => ({ name: `zk${myid}`, address: `alias${myid}:2181`, myid }));
     const metaStore = { kind: 'zookeeper', url: 'zk://alias1:2181,alias2:2181/p', members };
-    const list = (known) =>
-      listUnlistedVoters({ metaStore, record: undefined }, [known]).map(({ name }) => name);
-    expect(list(voters)).toEqual(expected);
-    expect(list(voters.slice(0, 2))).toEqual([]);
+    const record = {
+      kind: 'zookeeper',
+      voters: toVoters('h1', 'h2').map((one) => ({ ...one, wasConfigured: true })),
+    };
+    const list = (record, ...hosts) =>
+      listUnlistedVoters({ metaStore, record }, [toVoters(...hosts)]).map(({ name }) => name);
+    expect(list(record, 'h1', 'h2')).toEqual([]);
+    expect(list(record, 'h1', 'h2', 'h3')).toEqual(['server.3']);
+    expect(list(record, 'h1', 'moved')).toEqual(['server.2']);
+    expect(list(undefined, 'h1', 'h2')).toEqual(['server.1', 'server.2']);
   });
 });
 

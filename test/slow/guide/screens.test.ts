@@ -1,3 +1,4 @@
+import { writeFile } from 'node:fs/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { CliSandbox } from '../../support/cli.ts';
 import { expectShort, runGuide } from '../../support/guidedRecovery.ts';
@@ -16,7 +17,7 @@ async function listLastNodeset(sandbox: CliSandbox): Promise<string[]> {
   return (await sandbox.json(0, 'assess')).logs[0].segments.at(-1).nodeset;
 }
 
-const hasTurn = takeTurns('screens of native recoveries', 7);
+const hasTurn = takeTurns('screens of native recoveries', 8);
 
 describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', () => {
   test.each(hasTurn() ? [3, 100] : [3])('of a lost MetaStore with %i logs', async (logs) => {
@@ -38,6 +39,22 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
     expectShort(guided);
     expect(guided.deciding.at(-1)).toMatch(/Plan: build a new etcd .* Your logs Nothing is lost/);
     expect(guided.exit).toBe(0);
+  });
+
+  test.runIf(hasTurn())('of a lost majority on hosts without access show one short plan', async () => {
+    const sandbox = await start('--metastore', 'etcd', '--logs', '3');
+    await sandbox.must(0, 'sandbox', 'lose-metastore', '--keep', '1', '--stay-down');
+    await sandbox.must(0, 'sandbox', 'kill', 'm1');
+    const config = await sandbox.text('vlog-dr.yaml');
+    await writeFile(
+      sandbox.file('vlog-dr.yaml'),
+      config.replace(/^ +(localRunDir|dataDir: metastore).*\n/gm, ''),
+    );
+    const copy = [...sandbox.file('metastore', 'm1')];
+    const guided = await runGuide(sandbox, [[/copy of a surviving/, ...copy]], /sh replace-m1-\w+\.sh/);
+    expectShort({ ...guided, transcript: guided.transcript.replace(/^ {4}(#|sh ).*\n?/gm, '') });
+    expect(guided.transcript.match(/^Plan/gm)).toHaveLength(1);
+    expect(guided.deciding[0]).toMatch(/Plan: build a new etcd .* Your logs Nothing is lost/);
   });
 
   test.runIf(hasTurn()).each([3, 100])('of a lost LogServer with %i logs', async (logs) => {

@@ -33,8 +33,8 @@ export function drawIncident(product: Product, seed: number, random: SeededRando
   const habit = drawHabit(product, seed);
   if (habit === undefined) return incident;
   const { main, fates, isGuided } = incident;
-  // A replaced ZooKeeper server could not join the others, whose settings no longer list it. Only an operator who
-  // runs the scripts is told to correct those settings first.
+  // A replaced ZooKeeper server could not join the others, whose settings no longer list it. Only the scripts
+  // ask the operator to correct those settings first.
   const isGone = habit === 'replaced a member' && product === 'zookeeper' && incident.control === 'driver';
   const adapt = (fate: Fate, index: number): Fate => {
     if (index === main) return isIntact(fate) ? fate : 'runs';

@@ -1,6 +1,5 @@
 import type { AnyConfig, ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
 import { listZooKeeperMembers } from '../../../config/zookeeperMetaStore.ts';
-import { isMajority } from '../../../core/placement/tolerance.ts';
 import { NODES } from '../../../core/restate/values.ts';
 import { formatZooKeeperUrl, parseZooKeeperUrl } from '../../../log/zookeeper/address.ts';
 import type { RecordedStore } from '../../../repository/checks/storeRecord.ts';
@@ -48,30 +47,18 @@ export function listUnconfigured<V extends Voter>(
 }
 
 /**
- * A server without a `myid` may be known to the ensemble by another host name, so each one accounts for a voter. If
- * most servers have the same host name in both places, a different one is more likely to be a replacement,
- * even if it has taken over the `myid`.
+ * An id does not identify a host, because a server may have moved with it. If the ensemble has other names for the
+ * hosts, a member's `host` must state that name, or a backup must have seen that voter at a configured address.
  */
 function listUnconfiguredServers<V extends Voter>(
   config: ZooKeeperMetaStoreConfig,
   voters: readonly V[],
 ): V[] {
-  const { servers } = parseZooKeeperUrl(config.url);
-  const sameHosts = servers.filter(({ host }) => voters.some(({ address }) => address === host));
-  const usesSameNames = isMajority(sameHosts.length, servers.length);
-  const unmatched = [...voters];
-  let unidentified = 0;
-  for (const [index, { myid }] of listZooKeeperMembers(config).entries()) {
-    const at = unmatched.findIndex(({ name, address }) => {
-      const isSameHost = address === servers[index]?.host;
-      if (myid === undefined) return isSameHost;
-      return name === `server.${myid}` && (isSameHost || !usesSameNames || isWildcard(address));
-    });
-    if (at >= 0) unmatched.splice(at, 1);
-    else if (myid === undefined) unidentified += 1;
-  }
-  if (unmatched.length > unidentified) return unmatched;
-  return usesSameNames ? unmatched.filter(({ address }) => !isWildcard(address)) : [];
+  const hosts = [
+    ...parseZooKeeperUrl(config.url).servers.map(({ host }) => host),
+    ...listZooKeeperMembers(config).map(({ host }) => host),
+  ];
+  return voters.filter(({ address }) => !hosts.includes(address) && !isWildcard(address));
 }
 
 /** A server's own line may have a wildcard instead of its address. */

@@ -113,7 +113,7 @@ export async function locateMembers(
     const isLocated = !isPortError(reply) && reply.config !== '' && reply.myid === myid;
     if (isLocated || isIdentified) omitted.push(participant);
     if (isLocated) {
-      // The participant has moved if a silent address has its id.
+      // The participant has moved if an unreachable address has its id.
       const former = found.findIndex((one, at) => one.myid === undefined && ids[at] === myid);
       found[former < 0 ? found.length : former] = { server, myid };
       remaining.push(

@@ -269,8 +269,7 @@ export function listHostAssumptions(made: NewMetaStore): string[] {
   return listOf(
     names.length > 0 &&
       `The ${inflect(names.length, 'host', 'hosts')} of ${names.join(', ')} ${inflect(names.length, 'has', 'have')} ` +
-        'the directories named above, and no data that you have not passed to this command. ' +
-        'The printed commands check both, and change no data otherwise.',
+        'the directories in the plan, and no data that you have not passed. The script for each host checks both first.',
     names.length > 0 &&
       isGrowing &&
       'All hosts are installed. If they are not, use `--grow-to 1` now, and repeat the command without it later.',

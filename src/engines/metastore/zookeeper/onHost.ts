@@ -75,31 +75,26 @@ function checkSettings(
 
 /**
  * Another voter would join the new ensemble, and drop data that only it has. It may have replaced a known one, and
- * even taken over its id. Ids therefore count only if the ensemble has other names for most of the hosts.
+ * even taken over its id, so each line must name a known host, or resolve to the address of one.
  */
 function checkVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
-  const ids = [
-    ...members.flatMap(({ myid }) => (myid ? `server.${myid}` : [])),
-    ...others.map(({ name }) => name),
-  ];
   const hosts = [
-    ...members.map(({ address }) => readHost(address)),
+    ...members.flatMap(({ address, host }) => listOf(readHost(address), host)),
     ...others.map(({ address }) => address),
-    '0.0.0.0',
   ];
-  const without = (patterns: readonly string[]): string =>
-    `{ ${scriptText(['grep', '-vF', ...patterns.flatMap((pattern) => ['-e', pattern])])} || :; }`;
-  const unnamed = `voters | ${without(hosts.flatMap((host) => [`=${host}:`, `=${host}.`, `=[${host}]`]))}`;
-  return listOf(
-    'voters() { [ ! -r "$config" ] || tr -d " " <"$config" | grep "^server[.]" | grep -v :observer || :; }',
-    `unknown=$(${unnamed})`,
-    ids.length > 0 &&
-      `[ $((2 * $(${unnamed} | wc -l))) -lt "$(voters | wc -l)" ] || unknown=$(${unnamed} | ${without(ids.map((id) => `${id}=`))})`,
+  return [
+    'dynamic=; [ ! -r "$config" ] || dynamic=$(setting dynamicConfigFile)',
+    '[ -z "$dynamic" ] || [ ! -e "$dynamic" ] || [ -r "$dynamic" ] || fail "cannot read $dynamic"',
+    'voters() { cat "$config" "$dynamic" 2>/dev/null | tr -d " \\r" | grep "^server[.]" | grep -v :observer || :; }',
+    'names() { for name; do echo "$name"; getent ahosts "$name" 2>/dev/null | cut -d" " -f1; done; }',
+    `known=$(echo 0.0.0.0; echo ::; names ${scriptText(hosts)})`,
+    `unknown=$(voters | while read -r line; do names "$(echo "$line" | sed -E 's/^[^=]*=\\[?//; s/]?:[0-9]+:[0-9]+([:;|].*)?$//')" | ` +
+      'grep -qxF "$known" || echo "$line"; done)',
     `[ "$(voters | wc -l)" -le ${members.length + others.length} ] || unknown=\${unknown:-$(voters)}`,
     '[ -z "$unknown" ] || fail "$config lists servers that vlog-dr does not know, and that may have the newest data:" $unknown. ' +
-      '"List every server in metaStore.url and metaStore.members, with the same host and its myid, and plan again." ' +
-      '"If they are permanently lost, correct the server.N lines on every host instead, and run this script again."',
-  );
+      '"List every server in metaStore.url and metaStore.members, and plan again. If a member has another name here, set that as its host." ' +
+      '"If the servers are permanently lost, correct the server.N lines on every host instead, and run this script again."',
+  ];
 }
 
 /**

@@ -192,7 +192,7 @@ export async function* untilInterrupted(
   }
 }
 
-/** Stops waiting for the next chunk when the signal aborts, because a pipe may stay silent forever. */
+/** Stops waiting for the next chunk when the signal aborts, because a pipe may never send one. */
 export async function* abortable(
   chunks: AsyncIterable<Uint8Array>,
   signal: AbortSignal,

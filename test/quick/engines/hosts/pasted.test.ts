@@ -24,6 +24,7 @@ beforeEach(async () => {
     'bin/systemctl',
     '#!/bin/sh\ncase "$*" in "show meta") cat @/unit;; stop*) touch @/stopped;; esac',
   );
+  await put('bin/getent', '#!/bin/sh\n[ $2 != localhost ] || echo 127.0.0.1 STREAM localhost');
   await put('zoo.cfg', 'dataDir=@/data\nserver.1=m1:2888:3888\nserver.2=m2:2888:3888\n');
 });
 afterEach(() => rm(dir, { recursive: true }));
@@ -43,6 +44,7 @@ async function paste(
     configFile: join(dir, 'zoo.cfg'),
     hasPeers: true,
     myid: 1,
+    host: 'alias.invalid',
     peerUrl: 'http://m1.invalid:2380',
   };
   const notes: string[] = [];
@@ -97,17 +99,20 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
     });
   });
 
-  const others = [2, 3].map((myid) => ({ name: `server.${myid}`, address: `m${myid}.invalid` }));
+  const others = [
+    { name: 'server.2', address: 'm2.invalid' },
+    { name: 'server.3', address: '127.0.0.1' },
+  ];
   test.each([
-    ['1=m1.invalid 2=m2.invalid 3=m3.invalid', false],
-    ['1=m1.invalid 2=m2.invalid 3=m3.invalid 4=observer:1:2:observer', false],
-    ['1=a 2=b 3=c', false],
-    ['1=0.0.0.0 2=b 3=c', false],
-    ['1=m1.invalid 2=moved 3=m3.invalid', true],
-    ['1=0.0.0.0 2=moved 3=m3.invalid', true],
+    ['1=m1.invalid 2=m2.invalid 3=127.0.0.1', false],
+    ['1=m1.invalid 2=m2.invalid 3=127.0.0.1 4=observer:1:2:observer', false],
+    ['1=a.invalid 2=b.invalid 3=c.invalid', true],
+    ['1=alias.invalid 2=m2.invalid 3=localhost', false],
+    ['1=m1.invalid 2=moved 3=127.0.0.1', true],
+    ['1=0.0.0.0 2=moved 3=127.0.0.1', true],
     ['7=a 8=b 9=c', true],
-    ['1=0.0.0.0 2=m2.invalid 3=m3.invalid', false],
-    ['1=m1.invalid 2=m2.invalid 3=m3.invalid 4=added', true],
+    ['1=0.0.0.0 2=m2.invalid 3=127.0.0.1', false],
+    ['1=m1.invalid 2=m2.invalid 3=127.0.0.1 4=added', true],
     ['1=m1.invalid 2=m2.invalid 4=replacement', true],
     ['6=a 7=b 8=c 9=d', true],
   ])('for ZooKeeper compares the servers %s with the known voters', async (servers, isRefused) => {
@@ -163,6 +168,15 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
       'ExecStart={ path=/usr/bin/etcd ; argv[]=/usr/bin/etcd ; }\nEnvironmentFiles=@/defaults\n',
     );
     expect(await paste('etcd')).toEqual(error && expect.stringContaining(error));
+  });
+
+  test('for ZooKeeper reads the voters of a dynamic configuration', async () => {
+    await put('zoo.cfg', 'dataDir=@/data\ndynamicConfigFile=@/zoo.dynamic\n');
+    const line = (id, host) => `server.${id}=${host}.invalid:2888:3888:participant;0.0.0.0:2181\n`;
+    await put('zoo.dynamic', line(1, 'm1') + line(2, 'm2') + line(4, 'new'));
+    expect(await paste('zookeeper', { otherVoters: others })).toContain('server.4=new.invalid');
+    await put('zoo.dynamic', line(1, 'm1') + line(2, 'm2') + line(3, 'alias'));
+    expect(await paste('zookeeper', { otherVoters: others })).toBe('');
   });
 
   test('recognises the host of another ZooKeeper server', async () => {

@@ -10,7 +10,10 @@ test.each([
   [['a', 'b', 'c', 'd'], ['d']],
   [['a', 'b', 'd'], ['d']],
   [['0.0.0.0', 'b', 'c'], []],
-  [['peer-a', 'peer-b', 'peer-c'], []],
+  [
+    ['peer-a', 'peer-b', 'peer-c'],
+    ['peer-a', 'peer-b', 'peer-c'],
+  ],
 ])('among the voters %j, the configuration lacks %j', (hosts, missing) => {
   const metaStore = { kind: 'zookeeper', url: 'zk://a:2181,b:2181,c:2181/logs' };
   expect(
@@ -24,8 +27,14 @@ test.each([
   [['a', 'b', 'd'], ['d']],
   [['0.0.0.0', 'b', 'c'], []],
   [['peer-a', 'peer-b', 'peer-c'], []],
-])('among the voters %j with configured ids, the configuration lacks %j', (hosts, missing) => {
-  const members = ['a', 'b', 'c'].map((name, at) => ({ name, address: `${name}:2181`, myid: at + 1 }));
+  [['peer-a', 'peer-b', 'peer-d'], ['peer-d']],
+])('among the voters %j with configured ids and hosts, the configuration lacks %j', (hosts, missing) => {
+  const members = ['a', 'b', 'c'].map((name, at) => ({
+    name,
+    address: `${name}:2181`,
+    host: `peer-${name}`,
+    myid: at + 1,
+  }));
   const metaStore = { kind: 'zookeeper', url: 'zk://a:2181,b:2181,c:2181/logs', members };
   const unconfigured = listUnconfigured(metaStore as never, toVoters(hosts), { isRecorded: false });
   expect(unconfigured.map(({ address }) => address)).toEqual(missing);

@@ -40,7 +40,7 @@ const metaStoreDegraded: Check<ClusterState> = ({ metaStore, observation }) => {
         `${inflect(gone.length, 'is', 'are')} unavailable. Another failure may stop it.`,
     strays.length > 0 &&
       `The configuration names ${listed(strays)}, but etcd's member list has only ` +
-        `${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from the configuration.`,
+        `${listed(listedByEtcd)}. Add the missing members to etcd, or remove them from \`metaStore.endpoints\` and \`metaStore.members\`.`,
     describeUnusable(metaStore),
     describeNonVoters(metaStore),
   ];
