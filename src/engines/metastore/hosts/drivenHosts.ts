@@ -17,6 +17,7 @@ import {
   type MemberHosts,
   type MemberHostsOptions,
 } from './memberHosts.ts';
+import { revealMovedVoters } from './movedVoters.ts';
 import type { MemberProduct, NewData } from './product.ts';
 
 const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
@@ -170,10 +171,22 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
           clock: this.#context.clock,
         });
         if (found.isStopped && (await answers())) throw obstacle(found.server, WRONG_TARGET);
-        return found;
+        return await this.#resolveVoters(found);
       }).finally(() => this.#inspectedAt.set(name, this.#context.clock.now()));
     this.#inspections.set(name, inspection);
     return inspection;
+  }
+
+  async #resolveVoters(found: Inspection): Promise<Inspection> {
+    const { server, layout } = found;
+    if (layout.voters === undefined) return found;
+    const hosts = this.#members
+      .map((member) => this.#product.locate(member))
+      .flatMap((one) => [serverHost(one), one.address.replace(/^\[|\]?:\d+$/g, '')]);
+    const voters = await revealMovedVoters(layout.voters, { hosts, ownId: layout.myid }, (script) =>
+      this.#driver.runScript(server, script),
+    );
+    return { ...found, layout: { ...layout, voters } };
   }
 
   #forget(name: string): void {
