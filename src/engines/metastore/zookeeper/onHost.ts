@@ -21,6 +21,9 @@ const USUAL_CONFIG_FILE = '/etc/zookeeper/conf/zoo.cfg';
 /** The newest snapshot may be incomplete. ZooKeeper then uses an earlier one. */
 const SNAPSHOTS_TO_COPY = 3;
 
+/** Debian's package puts a sentence into that file. */
+const HAS_ID = 'grep -qsx "[[:space:]]*[0-9][0-9]*[[:space:]]*" "$data/myid"';
+
 /** How ZooKeeper is set up on a host. */
 export const ZOOKEEPER_ON_HOST: MemberProduct<ZooKeeperMemberConfig> = {
   account: 'zookeeper',
@@ -67,7 +70,7 @@ function checkSettings(
       '[ ! -r "$config" ] || grep -q "^ *dynamicConfigFile" "$config" || [ "$(grep -c "^ *server[.]" "$config")" -gt 1 ] || ' +
         'fail "$config has no server.N lines for the other members"',
     myid !== undefined &&
-      `! grep -qs "[0-9]" "$data/myid" || [ "$(tr -dc 0-9 <"$data/myid")" -eq ${myid} ] || ` +
+      `! ${HAS_ID} || [ "$(tr -dc 0-9 <"$data/myid")" -eq ${myid} ] || ` +
         `fail "this is not the host of ${name}, because $data/myid does not say ${myid}"`,
     ...(known === undefined ? [] : checkVoters(known)),
   );
@@ -204,7 +207,7 @@ export function toNewData(member: ZooKeeperMemberConfig, snapshot: StateFile | u
   const host = readHost(address).replaceAll('.', '\\.');
   const lookUp = `$(sed -n "s/^ *server\\.\\([0-9]*\\) *= *${host}:.*/\\1/p" "$config")`;
   const unlessStored = (id: number | string, command: string) =>
-    `grep -qsx "[[:space:]]*[0-9][0-9]*[[:space:]]*" "$data/myid" || { id=${id}; ` +
+    `${HAS_ID} || { id=${id}; ` +
     `[ "$id" -gt 0 ] 2>/dev/null || fail "set the myid of this member"; ${command}; }`;
   return {
     ...(snapshot && { input: snapshot.path }),

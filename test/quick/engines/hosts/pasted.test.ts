@@ -182,6 +182,9 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
   test('recognises the host of another ZooKeeper server', async () => {
     await put('data/myid', '2\n');
     expect(await paste('zookeeper')).toContain('this is not the host of m1');
+    await put('data/myid', 'put an id (1-255) here\n');
+    expect(await paste('zookeeper')).toBe('');
+    await rm(join(dir, 'data'), { recursive: true });
     await put('data/myid', '1\r\n');
     expect(await paste('zookeeper')).toBe('');
   });
