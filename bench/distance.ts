@@ -6,7 +6,7 @@ import { MIB } from './harness/dataPeers.ts';
 import { requireEtcd } from './harness/etcdPeer.ts';
 import type { FarRun } from './harness/farMachine.ts';
 import { FarSite } from './harness/farSite.ts';
-import { atLeast, atMost, compare } from './harness/lines.ts';
+import { asDetail, atLeast, atMost, compare } from './harness/lines.ts';
 import { single } from './harness/measure.ts';
 
 const GOAL = {
@@ -34,11 +34,13 @@ export const distance: Benchmark = {
     const sizes = setting.quick ? QUICK : FULL;
     const runs: FarRun[] = [];
     const lines = await measureTinyRestore(setting, runs);
-    for (const logs of sizes.logs)
-      lines.push(
+    for (const logs of sizes.logs) {
+      const measured = [
         ...(await measureFounding(setting, logs, runs)),
         ...(await measureRestores(setting, logs, runs)),
-      );
+      ];
+      lines.push(...(logs === sizes.logs.at(-1) ? measured : measured.map(asDetail)));
+    }
     lines.push(...(await measureCopies(setting, setting.sizeMib ?? sizes.laptopMib, runs)));
     lines.push(...(await measureSlowLink(setting, sizes.homeMib, runs)));
     const peak = Math.max(...runs.map(({ residentMb }) => residentMb));

@@ -19,7 +19,7 @@ import { connectTo, MeteredRepository } from '../test/support/meteredBucket.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
 import { BenchCluster, LOG } from './harness/cluster.ts';
 import { CountingS3, type Counts } from './harness/countingS3.ts';
-import { atMost, compare } from './harness/lines.ts';
+import { asDetail, atMost, compare } from './harness/lines.ts';
 import { single } from './harness/measure.ts';
 import { startNativeFollower } from './harness/nativeFollower.ts';
 import { readPeakMegabytes } from './harness/processUsage.ts';
@@ -53,8 +53,8 @@ export const nativeAge: Benchmark = {
         );
       return [
         toLine(work, 'requests', 'requests', GOAL.growth),
-        toLine(`${work}, listed`, 'names', 'names'),
-        toLine(`${work}, memory`, 'MB', 'megabytes', GOAL.growth),
+        asDetail(toLine(`${work}, listed`, 'names', 'names')),
+        asDetail(toLine(`${work}, memory`, 'MB', 'megabytes', GOAL.growth)),
       ];
     });
     const peak = Math.max(...[...old.usages.values()].map(({ megabytes }) => megabytes));

@@ -6,7 +6,7 @@ import { connectTo, PagedStore } from '../test/support/meteredBucket.ts';
 import { ageArchive } from '../test/support/restate/aged/generate.ts';
 import { WORK } from '../test/support/restate/aged/work.ts';
 import type { Benchmark, Line, Setting } from './harness/benchmark.ts';
-import { atMost, compare } from './harness/lines.ts';
+import { asDetail, atMost, compare } from './harness/lines.ts';
 import { single } from './harness/measure.ts';
 import { ROOT } from './harness/programs.ts';
 import type { Usage, WorkerMessage } from './harness/restateAgeWorker.ts';
@@ -43,9 +43,9 @@ function compareUsage(part: string, old: Usage, young: Usage): Line[] {
     compare(what, single(read(old), unit), [`${YOUNG_DAYS} days`, single(read(young), unit)], limit);
   const lines = [
     toLine(part, 'requests', ({ requests }) => requests, goal),
-    toLine(`${part}, listed`, 'names', ({ names }) => names),
-    toLine(`${part}, downloaded`, 'kB', ({ bytes }) => bytes / 1_000),
-    toLine(`${part}, memory`, 'MB', ({ megabytes }) => megabytes, goal),
+    asDetail(toLine(`${part}, listed`, 'names', ({ names }) => names)),
+    asDetail(toLine(`${part}, downloaded`, 'kB', ({ bytes }) => bytes / 1_000)),
+    asDetail(toLine(`${part}, memory`, 'MB', ({ megabytes }) => megabytes, goal)),
   ];
   return lines.filter(({ ours }) => ours.median > 0);
 }

@@ -28,6 +28,8 @@ export interface Line {
   readonly peer?: { readonly name: string; readonly measured: Measured };
   /** Our value divided by the peer's. Higher is better for rates, and lower is better for durations. */
   readonly ratio?: number;
+  /** A detail is printed and saved, but published only if it misses its goal. */
+  readonly isDetail?: true;
   readonly goal?: { readonly says: string; readonly met: boolean };
 }
 

@@ -26,3 +26,7 @@ export function compare(
     ? { ...line, goal: { says: `≤ ${limit.most} ×`, met: ratio <= limit.most } }
     : { ...line, goal: { says: `≥ ${limit.least} ×`, met: ratio >= limit.least } };
 }
+
+export function asDetail(line: Line): Line {
+  return { ...line, isDetail: true };
+}

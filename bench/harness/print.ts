@@ -13,7 +13,7 @@ export function formatForTerminal({ lines, notes = [] }: Outcome): string {
 
 /** Formats a table without its empty columns, followed by the notes. */
 export function formatMarkdown({ lines, notes = [] }: Outcome): string {
-  const rows = lines.map(formatRow);
+  const rows = lines.filter(({ isDetail, goal }) => !isDetail || goal?.met === false).map(formatRow);
   const isUsed = (_: string, column: number) => rows.some((cells) => cells[column] !== '');
   const join = (cells: readonly string[]) => `| ${cells.filter(isUsed).join(' | ')} |`;
   const table = [join(HEAD), `|${'---|'.repeat(HEAD.filter(isUsed).length)}`, ...rows.map(join)];

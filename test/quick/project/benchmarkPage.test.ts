@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { atMost, compare } from '../../../bench/harness/lines.ts';
+import { asDetail, atMost, compare } from '../../../bench/harness/lines.ts';
 import type { Machine } from '../../../bench/harness/machine.ts';
 import { single, statisticsOf } from '../../../bench/harness/measure.ts';
 import { replaceResults } from '../../../bench/harness/resultsPage.ts';
@@ -33,6 +33,17 @@ const MACHINE: Machine = {
   loadAverage: [0],
 };
 const CONDITIONS = 'Commit `new`: Node 20.0.0, restic 0.18.0.\nMachine: 2 × Xeon, 8 GB, fdatasync 0.20 ms.';
+
+test('a detail is published only if it misses its goal', () => {
+  const lines = [
+    atMost('main', single(1), 5),
+    ...[1, 9].map((ms) => asDetail(atMost(`detail ${ms}`, single(ms), 5))),
+  ];
+  expect(replaceResults(PAGE, 'data', { lines }, MACHINE).match(/(?<=^\| )(main|detail \d)/gm)).toEqual([
+    'main',
+    'detail 9',
+  ]);
+});
 
 test('a run replaces the results of its own section, and leaves out empty columns', async () => {
   const lines = [atMost('plan', await statisticsOf([70, 40, 60]), 50)];
