@@ -54,11 +54,18 @@ function listUnconfiguredServers<V extends Voter>(
   config: ZooKeeperMetaStoreConfig,
   voters: readonly V[],
 ): V[] {
-  const hosts = [
-    ...parseZooKeeperUrl(config.url).servers.map(({ host }) => host),
-    ...listZooKeeperMembers(config).map(({ host }) => host),
-  ];
-  return voters.filter(({ address }) => !hosts.includes(address) && !isWildcard(address));
+  const { servers } = parseZooKeeperUrl(config.url);
+  const unmatched = voters.filter(({ address }) => !isWildcard(address));
+  // Several voters may share a host, so each member accounts for only one.
+  for (const [index, { myid, host }] of listZooKeeperMembers(config).entries()) {
+    const at = unmatched.findIndex(
+      ({ name, address }) =>
+        (address === servers[index]?.host || address === host) &&
+        (myid === undefined || name === `server.${myid}`),
+    );
+    if (at >= 0) unmatched.splice(at, 1);
+  }
+  return unmatched;
 }
 
 /** A server's own line may have a wildcard instead of its address. */
