@@ -1,6 +1,7 @@
-import { rename, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { parse } from 'yaml';
 import { connect } from '../../../../src/connect.ts';
 import { CliSandbox } from '../../../support/cli.ts';
 import { FollowerProcess } from '../../../support/follower.ts';
@@ -57,6 +58,19 @@ test('without any option, a backup of two busy logs brings back every earlier en
   await sandbox.must(0, 'restore', '--to', 'latest', '--apply', '--yes');
   for (const name of ['1', '2'])
     expect(await sandbox.here(0, ['log', 'read', name])).toContain(`entry ${before[name] - 1}\n`);
+
+  // The moments of the lost cluster do not restore the entries of the new one.
+  await sandbox.must(0, 'backups', 'verify');
+  await sandbox.here(0, ['log', 'append', '1'], 'later\n');
+  await sandbox.must(0, 'backup');
+  const { id } = parse(await sandbox.text('vlog-dr.yaml')).cluster;
+  for (const folder of [`moments/${id}`, `clusters/${id}/batches`])
+    await rm(join(`${sandbox.dir}.repo`, folder), { recursive: true, force: true });
+  expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain(
+    '`restore --to latest` would refuse',
+  );
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'backups', 'verify');
 });
 
 test('the checks read the data, and say so if it was not saved or not read', async () => {
