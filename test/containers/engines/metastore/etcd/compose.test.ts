@@ -136,7 +136,7 @@ describeWith('docker', 'force-new-cluster in its own image, on an etcd whose ima
 
     const pasted: Promise<string>[] = [];
     let fetching = Promise.resolve('');
-    const { code, stdout, stderr } = await dr.run(vlogDr(FORCE), (line) => {
+    const { code, stdout, stderr } = await dr.run(vlogDr(`${FORCE} --set-aside m1`), (line) => {
       for (const file of listCopies(line))
         fetching = fetching.then(() => site.must(`docker cp operator:${file} .`));
       if (!line.trim().startsWith('sh replace-')) return;
@@ -145,7 +145,7 @@ describeWith('docker', 'force-new-cluster in its own image, on an etcd whose ima
       fetching = pasting;
       pasting.catch(() => site.run('docker kill operator'));
     });
-    expect(await Promise.all(pasted)).toHaveLength(MEMBERS.length);
+    expect(await Promise.all(pasted), stdout + stderr).toHaveLength(MEMBERS.length);
     expect(code, stdout + stderr).toBe(0);
     expect(stderr).not.toContain('systemctl');
     await expectRecovered();
