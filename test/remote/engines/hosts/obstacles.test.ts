@@ -141,11 +141,18 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     await undo();
   });
 
+  test('the cluster is recovered once the obstacles are gone', async () => {
+    await cluster.must(...FORCE);
+    await expectWhole();
+  });
+
+  // Each of the following tests starts with a whole cluster, and leaves one.
   const hasTurn = takeTurns('recoveries on unusual hosts', 6);
 
   test.runIf(hasTurn())(
     'the others serve without a host that is down, and a later run shows why its member fails',
     async () => {
+      await loseTwoDisks();
       await m3.crash();
       const first = await run(cluster, FORCE);
       expect([first.code, JSON.parse(first.stdout).postponed]).toEqual([3, ['m3']]);
@@ -171,7 +178,6 @@ describeWith(['hosts', 'etcd'], 'etcd on hosts that are not as they should be', 
     },
   );
 
-  // Each of the following tests starts with a whole cluster, and leaves one.
   test.runIf(hasTurn())('the newest data is not left on a host that cannot be inspected', async () => {
     await m1.run('systemctl stop etcd');
     await until('a write without m1', () => cluster.members.put(m2, '/late', 'yes').then(() => true));
