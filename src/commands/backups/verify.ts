@@ -50,6 +50,8 @@ const UNREAD =
   'The data was NOT READ, so this does not show that it can be restored. Omit --no-data to read it.';
 const NO_ENTRIES =
   'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries. To check only the chains, pass --no-data.';
+const NO_MOMENT =
+  'This cluster has backed-up entries, but no usable moment, so `restore --to latest` would refuse. Run `vlog-dr backup` to record one.';
 const LEFTOVER = 'No restore reads this batch, because its contents were stored again in other objects.';
 const SUPERSEDED = 'No recovery needs it, because a later backup of the registers is intact.';
 const NO_RECORDS =
@@ -100,7 +102,13 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       listEarlierClusters(repository, connection.cluster.clusterId),
     )),
   ].map(({ key, problem }) => `${key}: ${problem}`);
-  if (archive !== undefined && sources.length > 0) problems.push(...(await checkLatest(connection)));
+  const hasObjects = own.logs.some(({ data }) => data?.objects);
+  if (
+    archive !== undefined &&
+    (hasObjects || sources.length > 0) &&
+    !(await canRestoreLatest(connection, hasObjects))
+  )
+    problems.push(NO_MOMENT);
   // No backup can repair such a batch, and none needs to, so it does not fail the check.
   const leftovers = archive === undefined ? [] : await findDamagedLeftovers(archive);
   const unneeded = leftovers.map(
@@ -141,15 +149,13 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
 };
 
 /** The moments of a replaced cluster do not make up for those of the current one, once that has backed up later entries. */
-async function checkLatest(connection: Connection): Promise<string[]> {
+async function canRestoreLatest(connection: Connection, hasObjects: boolean): Promise<boolean> {
   const { clusterId, name } = connection.cluster;
-  const { objection } =
-    (await ignoreDrError(() => previewLatest(openPoints(connection), { clusterId, name, isLost: true }))) ??
-    {};
-  if (objection?.code !== 'E_NOT_RESTORABLE' || objection.context.successor !== clusterId) return [];
-  return [
-    'This cluster has backed-up entries, but no moment, so `restore --to latest` would refuse. Run `vlog-dr backup` to record one.',
-  ];
+  const latest = await ignoreDrError(() =>
+    previewLatest(openPoints(connection), { clusterId, name, isLost: true }),
+  );
+  if (latest === undefined) return !hasObjects;
+  return latest.objection?.code !== 'E_NOT_RESTORABLE' || latest.objection.context.successor !== clusterId;
 }
 
 /** The backups of logs that are still empty have no data objects, but a moment or a restore point. */

@@ -15,7 +15,7 @@ import { logsText, plural } from '../../../core/text.ts';
 import type { LaterEntries } from '../../../repository/native/lineage/restores.ts';
 import { findLastCutTime, listGrowth } from '../../../repository/native/lineage/restores.ts';
 import type { NativePoint, RestorePoint } from '../../../repository/restorePoint.ts';
-import { type RestorePoints, unknownPoint } from '../../../repository/restorePoints.ts';
+import type { RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import type { Cluster } from '../cluster.ts';
 import { assertUndamaged, type StoredCut } from './cuts.ts';
@@ -152,7 +152,7 @@ async function chooseCut(histories: Histories, selector: Selector): Promise<Foun
     const doubts = search ? await listDoubts(histories, selector, { ...search, cut: undefined }) : [];
     if (selector.kind === 'time' || doubts.length > 0)
       throw noCut(points, selector, [...doubts, ...(await describeWithSameName(histories))]);
-    if (isLost || offered.length > 0) throw unknownPoint(points.repository, selector.text);
+    if (isLost || offered.length > 0) throw noCut(points, selector, []);
   }
   const cut = requireNative(await points.find(selector.text, from && offered[0]));
   // The point is in none of the offered histories, so only its id or `--from` shows that the operator means it.
@@ -286,6 +286,9 @@ function noCut({ repository }: RestorePoints, selector: Selector, remarks: reado
   const missing = `${repository.url} has no archived moment or restore point${whose}${when}.`;
   return refusal('E_UNKNOWN_POINT', {
     message: [missing, ...remarks].join(' '),
-    hint: 'Run `vlog-dr restore-point list` to see which times can be restored.',
+    hint:
+      selector.kind === 'latest' && remarks.length === 0
+        ? 'Run `vlog-dr guide`. It can restore each log separately, if the repository has its entries.'
+        : 'Run `vlog-dr restore-point list` to see which times can be restored.',
   });
 }

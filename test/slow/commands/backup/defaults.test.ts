@@ -63,6 +63,10 @@ test('without any option, a backup of two busy logs brings back every earlier en
   await sandbox.must(0, 'backups', 'verify');
   await sandbox.here(0, ['log', 'append', '1'], 'later\n');
   await sandbox.must(0, 'backup');
+  await expectLostMomentsReported(sandbox);
+});
+
+async function expectLostMomentsReported(sandbox: CliSandbox): Promise<void> {
   const { id } = parse(await sandbox.text('vlog-dr.yaml')).cluster;
   for (const folder of [`moments/${id}`, `clusters/${id}/batches`])
     await rm(join(`${sandbox.dir}.repo`, folder), { recursive: true, force: true });
@@ -71,6 +75,12 @@ test('without any option, a backup of two busy logs brings back every earlier en
   );
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'backups', 'verify');
+}
+
+test('a check fails if the entries are backed up, but every moment is gone', async () => {
+  const { sandbox } = await start();
+  await sandbox.must(0, 'backup');
+  await expectLostMomentsReported(sandbox);
 });
 
 test('the checks read the data, and say so if it was not saved or not read', async () => {
