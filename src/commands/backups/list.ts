@@ -22,7 +22,7 @@ import {
 } from '../../engines/restate/backup/branches.ts';
 import type { RestateConnection } from '../../engines/restate/connection.ts';
 import { followReplacements } from '../../engines/restate/moments/lineage/replacement.ts';
-import { withCatalogue } from '../../repository/native/catalogue/store.ts';
+import { withFollowedCatalogue } from '../../repository/native/catalogue/followed.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
 import type { App } from '../shared/app.ts';
 import { archiveText, branchesText, retentionText, sourcesText } from './text.ts';
@@ -37,7 +37,7 @@ export const backupsListCommand: Command<App, 'backups list'> = async (app, _, o
   const listing = await listBackups(deps, selected);
   const { clusterId } = connection.cluster;
   const stored = await readStoredRetention(deps.snapshots.repository, clusterId);
-  const repository = withCatalogue(deps.archive.repository, app.clock);
+  const repository = withFollowedCatalogue(deps.archive.repository, app.clock);
   const sources: NonNullable<BackupsListResult['sources']> = [];
   for (const source of await findSources(connection))
     sources.push({

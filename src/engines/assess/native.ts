@@ -26,6 +26,7 @@ import { findSegment } from '../../core/native/chain.ts';
 import { listOutsideChain } from '../../core/native/outsideChain.ts';
 import { judgeRestore } from '../../core/native/restoreStatus.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
+import { withFollowedCatalogue } from '../../repository/native/catalogue/followed.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import type { LogletRef } from '../../repository/native/location.ts';
@@ -59,8 +60,9 @@ export async function assessNative(
   given: Cluster,
   { chooseNext = () => null, isRoutine = false, differences }: AssessOptions = {},
 ): Promise<Assessment> {
+  const openView = isRoutine ? withCatalogue : withFollowedCatalogue;
   const reads =
-    given.archive && new WatchedReads(withCatalogue(given.archive.repository, given.clock), given.clusterId);
+    given.archive && new WatchedReads(openView(given.archive.repository, given.clock), given.clusterId);
   const cluster =
     reads && given.archive ? { ...given, archive: given.archive.withRepository(reads.view) } : given;
   const [recordBefore, first] = await Promise.all([observeRecord(cluster), judge(cluster)]);

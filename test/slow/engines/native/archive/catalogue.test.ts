@@ -10,6 +10,7 @@ import { reportDamage, watchDamage } from '../../../../../src/repository/checks/
 import { readCatalogue, withCatalogue } from '../../../../../src/repository/native/catalogue/store.ts';
 import { logletOfKey, objectOfKey } from '../../../../../src/repository/native/data/format.ts';
 import { reportArchive } from '../../../../../src/repository/native/moments/check.ts';
+import { singleKey } from '../../../../../src/repository/native/moments/format.ts';
 import { listHeldSpans, listLoglet } from '../../../../../src/repository/native/moments/stored.ts';
 import { DataOutline } from '../../../../../src/repository/native/resolve/dataIndex.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
@@ -112,6 +113,15 @@ test.each([
   await pass(aged);
   expect(await aged.site.codes()).toContain('ARCHIVE_DAMAGED');
   await aged.expectTrueReport();
+});
+
+test('without a follower, a loss within a page is reported at once', async () => {
+  const aged = await startCatalogued();
+  const periodId = aged.indexes.at(-1).split('/').at(-1).slice(0, 26);
+  await aged.repository.putIfAbsent(singleKey(CLUSTER_ID, periodId), Buffer.from('{}'));
+  expect(await aged.site.codes()).not.toContain('ARCHIVE_DAMAGED');
+  await aged.remove([aged.objects[50]]);
+  expect(await aged.site.codes()).toContain('ARCHIVE_DAMAGED');
 });
 
 test('a copy of the repository is not judged by the catalogue of the original', async () => {
