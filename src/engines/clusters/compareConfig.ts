@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { AnyConfig } from '../../config/config.ts';
 import { asFailure, type Failure, isFailure } from '../../core/errors.ts';
 import type { Difference } from '../../core/findings/differences.ts';
 import type { StoreInUse } from '../../core/restate/nodes/storeInUse.ts';
@@ -16,9 +15,10 @@ import {
   findFormerStore,
   toStoreRecord,
 } from '../metastore/memberList/compare.ts';
-import { describeConfiguredStore, listUnconfigured } from '../metastore/memberList/configured.ts';
+import { describeConfiguredStore } from '../metastore/memberList/configured.ts';
 import { listStillRunning } from '../metastore/memberList/formerStore.ts';
 import { readMemberList } from '../metastore/memberList/read.ts';
+import { listUnknownVoters } from '../metastore/unlistedMembers.ts';
 import type { AnyConnection } from './connection.ts';
 
 /**
@@ -96,7 +96,7 @@ async function compareStore(
     ? compareMembers(metaStore, list, record)
     : describeRecordedMembers(
         metaStore.kind,
-        isSameStore ? listUnknownVoters(connection.config, record) : [],
+        isSameStore ? listUnknownVoters({ metaStore, record }, []) : [],
       );
   const current = list && toStoreRecord(store, list, { previous: record, former, now });
   return {
@@ -108,12 +108,6 @@ async function compareStore(
     record,
     unrecorded: isDeepStrictEqual(current, record) ? undefined : current,
   };
-}
-
-function listUnknownVoters({ metaStore }: AnyConfig, record: StoreRecord | undefined) {
-  return listUnconfigured(metaStore, record?.voters ?? [], { isRecorded: true }).filter(
-    ({ wasConfigured }) => !wasConfigured,
-  );
 }
 
 /** Returns `undefined` if there is no record, or if it cannot be read. Other checks report a repository that fails. */

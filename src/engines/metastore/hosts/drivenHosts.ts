@@ -17,8 +17,8 @@ import {
   type MemberHosts,
   type MemberHostsOptions,
 } from './memberHosts.ts';
-import { revealMovedVoters } from './movedVoters.ts';
 import type { MemberProduct, NewData } from './product.ts';
+import { revealMovedVoters } from './voterHosts.ts';
 
 const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
 /** A member may have to be scheduled, attach its volume and load a large snapshot. */

@@ -8,6 +8,7 @@ import { podCommands } from '../../hosts/kubernetes/podCommands.ts';
 import { unitCommand } from '../../hosts/systemd.ts';
 import { type Guard, guardScript } from './guardScript.ts';
 import { installScript } from './installScript.ts';
+import { VOTERS_COMPARED } from './voterHosts.ts';
 
 export type PrintedControl = SystemdControl | DockerControl | KubernetesControl;
 
@@ -34,12 +35,16 @@ export async function operatorScript(
     '#!/bin/sh',
     `# Gives ${name} its new data in run ${runId} of vlog-dr. It deletes no old data, and is safe to run again.`,
     'set -e',
-    `case $* in '') set_aside=;; '--set-aside ${name}') set_aside=${name};;`,
-    `*) echo "usage: sh $0 [--set-aside ${name}]" >&2; exit 2;; esac`,
+    'set_aside=; compared=',
+    'while [ $# -gt 0 ]; do case "$1 $2" in',
+    `  '--set-aside ${name}') set_aside=${name}; shift 2;;`,
+    `  '${VOTERS_COMPARED} '*) compared=yes; shift;;`,
+    `  *) echo "usage: sh $0 [--set-aside ${name}] [${VOTERS_COMPARED}]" >&2; exit 2;;`,
+    'esac; done',
     'cd "$(dirname "$0")"',
     '',
     '# These checks change nothing. They fail unless the host is as the plan has assumed.',
-    ...define('checks', ['set_aside=$1', 'command_line=$2', ...guardScript(guard)]),
+    ...define('checks', ['set_aside=$1', 'compared=$2', 'command_line=$3', ...guardScript(guard)]),
     '',
     '# This renames the old data of the stopped member, and puts the new data in its place.',
     ...define('installation', await installScript(guard)),
@@ -63,7 +68,7 @@ function listSteps(control: PrintedControl, server: HostedServer, input: string 
 function withSystemd(control: SystemdControl, server: HostedServer, input: string): string[] {
   const unit = unitCommand(control, server);
   return [
-    `sh -c "$checks" sh "$set_aside" <${input}`,
+    `sh -c "$checks" sh "$set_aside" "$compared" <${input}`,
     unit('stop'),
     `sh -c "$installation" <${input}`,
     unit('enable'),
@@ -81,7 +86,7 @@ function withDocker(control: DockerControl, server: HostedServer, input: string)
     '[ "$removes" = false ] || { echo "stopping would delete this container (--rm)" >&2; exit 1; }',
     '# The other variables may hold secrets, which must not appear in a command line.',
     `paths=$(${inspect('{{range .Config.Env}}{{println .}}{{end}}')} | grep -E '^[A-Z_]*_(DIR|FILE|FORCE_NEW_CLUSTER)=' || :)`,
-    `helper "$checks" "$set_aside" "$(echo "$paths"; ${inspect('{{join .Args " "}}')})" <${input}`,
+    `helper "$checks" "$set_aside" "$compared" "$(echo "$paths"; ${inspect('{{join .Args " "}}')})" <${input}`,
     `docker stop -t 0 ${container}`,
     `helper "$installation" <${input}`,
     `docker start ${container}`,
@@ -98,7 +103,7 @@ function withKubernetes(
   return [
     scriptText(['trap', pod.deleteHelper, 'EXIT']),
     ...pod.createHelper('same node'),
-    `${pod.runInHelper('"$checks"')} sh "$set_aside" ${pod.commandLine}`,
+    `${pod.runInHelper('"$checks"')} sh "$set_aside" "$compared" ${pod.commandLine}`,
     // `set -e` ignores a failure before `&&`.
     ...pod.stop.map((command) => `${command} || exit`),
     pod.runInHelper('"$installation"', input),

@@ -13,6 +13,7 @@ import type {
   NewData,
   ReadFile,
 } from '../hosts/product.ts';
+import { checkVoters } from '../hosts/voterHosts.ts';
 import { nameFallback, parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
 import { readServers } from './observers.ts';
 
@@ -72,31 +73,16 @@ function checkSettings(
     myid !== undefined &&
       `! ${HAS_ID} || [ "$(tr -dc 0-9 <"$data/myid")" -eq ${myid} ] || ` +
         `fail "this is not the host of ${name}, because $data/myid does not say ${myid}"`,
-    ...(known === undefined ? [] : checkVoters(known)),
+    ...(known === undefined
+      ? []
+      : checkVoters(listKnownHosts(known), known.members.length + known.others.length)),
   );
 }
 
-/**
- * Another voter would join the new ensemble, and drop data that only it has. It may have replaced a known one, and
- * even taken over its id, so each line must name a known host, or resolve to the address of one.
- */
-function checkVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
-  const hosts = [
+function listKnownHosts({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
+  return [
     ...members.flatMap(({ address, host }) => listOf(readHost(address), host)),
     ...others.map(({ address }) => address),
-  ];
-  return [
-    'dynamic=; [ ! -r "$config" ] || dynamic=$(setting dynamicConfigFile)',
-    '[ -z "$dynamic" ] || [ ! -e "$dynamic" ] || [ -r "$dynamic" ] || fail "cannot read $dynamic"',
-    'voters() { cat "$config" "$dynamic" 2>/dev/null | tr -d " \\r" | grep "^server[.]" | grep -v :observer || :; }',
-    'names() { for name; do echo "$name"; getent ahosts "$name" 2>/dev/null | cut -d" " -f1; done; }',
-    `known=$(echo 0.0.0.0; echo ::; names ${scriptText(hosts)})`,
-    `unknown=$(voters | while read -r line; do names "$(echo "$line" | sed -E 's/^[^=]*=\\[?//; s/]?:[0-9]+:[0-9]+([:;|].*)?$//')" | ` +
-      'grep -qxF "$known" || echo "$line"; done)',
-    `[ "$(voters | wc -l)" -le ${members.length + others.length} ] || unknown=\${unknown:-$(voters)}`,
-    '[ -z "$unknown" ] || fail "$config lists servers that vlog-dr does not know, and that may have the newest data:" $unknown. ' +
-      '"List every server in metaStore.url and metaStore.members, and plan again. If a member has another name here, set that as its host." ' +
-      '"If the servers are permanently lost, correct the server.N lines on every host instead, and run this script again."',
   ];
 }
 

@@ -174,9 +174,10 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
     await put('zoo.cfg', 'dataDir=@/data\ndynamicConfigFile=@/zoo.dynamic\n');
     const line = (id, host) => `server.${id}=${host}.invalid:2888:3888:participant;0.0.0.0:2181\n`;
     await put('zoo.dynamic', line(1, 'm1') + line(2, 'm2') + line(4, 'new'));
-    expect(await paste('zookeeper', { otherVoters: others })).toContain('server.4=new.invalid');
+    expect(await paste('zookeeper', { otherVoters: others }, '--voters-compared')).toContain('server.4=new');
     await put('zoo.dynamic', line(1, 'm1') + line(2, 'm2') + line(3, 'alias'));
-    expect(await paste('zookeeper', { otherVoters: others })).toBe('');
+    expect(await paste('zookeeper', { otherVoters: others })).toMatch(/missed a reconf.*--voters-compared/);
+    expect(await paste('zookeeper', { otherVoters: others }, '--voters-compared --set-aside m1')).toBe('');
   });
 
   test('recognises the host of another ZooKeeper server', async () => {

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
-import { revealMovedVoters } from '../../../../src/engines/metastore/hosts/movedVoters.ts';
+import { revealMovedVoters } from '../../../../src/engines/metastore/hosts/voterHosts.ts';
 
 test.each([
   ['are the members', { a: '127.0.1.1', b: '10.0.0.2', c: '10.0.0.3' }, 'c'],

@@ -1,0 +1,64 @@
+import { scriptText } from '../../../core/commandLine.ts';
+import { isMajority } from '../../../core/placement/tolerance.ts';
+import type { Voter } from '../memberList/memberList.ts';
+
+/** Decides whether ZooKeeper's `server.N` lines lead to the members' hosts. Names are resolved on the host that uses them. */
+
+/** The operator's confirmation that no other host lists further voters. The operator's script sets `$compared` for it. */
+export const VOTERS_COMPARED = '--voters-compared';
+
+/**
+ * Returns the check for a host that vlog-dr cannot inspect. Another voter would join the new ensemble, and drop data that
+ * only it has. It may have replaced a known one, and even taken over its id, so each line must name a known host, or
+ * resolve to the address of one.
+ *
+ * With `reconfigEnabled`, a host that has missed a change adopts the newer list from such a voter as soon as it starts.
+ * The two may then form a majority, so the script of the next host would refuse too late.
+ */
+export function checkVoters(hosts: readonly string[], mostVoters: number): string[] {
+  return [
+    'dynamic=; [ ! -r "$config" ] || dynamic=$(setting dynamicConfigFile)',
+    '[ -z "$dynamic" ] || [ ! -e "$dynamic" ] || [ -r "$dynamic" ] || fail "cannot read $dynamic"',
+    'voters() { cat "$config" "$dynamic" 2>/dev/null | tr -d " \\r" | grep "^server[.]" | grep -v :observer || :; }',
+    'names() { for name; do echo "$name"; getent ahosts "$name" 2>/dev/null | cut -d" " -f1; done; }',
+    `known=$(echo 0.0.0.0; echo ::; names ${scriptText(hosts)})`,
+    `unknown=$(voters | while read -r line; do names "$(echo "$line" | sed -E 's/^[^=]*=\\[?//; s/]?:[0-9]+:[0-9]+([:;|].*)?$//')" | ` +
+      'grep -qxF "$known" || echo "$line"; done)',
+    `[ "$(voters | wc -l)" -le ${mostVoters} ] || unknown=\${unknown:-$(voters)}`,
+    '[ -z "$unknown" ] || fail "$config lists servers that vlog-dr does not know, and that may have the newest data:" $unknown. ' +
+      '"List every server in metaStore.url and metaStore.members, and plan again. If a member has another name here, set that as its host." ' +
+      '"If the servers are permanently lost, correct the server.N lines on every host instead, and run this script again."',
+    '[ -n "$compared" ] || { [ -z "$dynamic" ] && ! grep -qsi "^ *reconfigEnabled *= *true" "$config"; } || ' +
+      'fail "This host may have missed a reconfiguration. A voter that it does not know would join it at once, and drop data that only that voter has." ' +
+      '"This host knows:" $(voters). "On every other ZooKeeper host that still exists, read the file that dynamicConfigFile names." ' +
+      '"If one lists another server, add that to metaStore.url and metaStore.members, and plan again." ' +
+      `"Otherwise run this script again with ${VOTERS_COMPARED}."`,
+  ];
+}
+
+/**
+ * A name in ZooKeeper's `server.N` lines may have passed to another host since a backup saw it. If most names lead
+ * to the members' hosts, this gives every other voter the address to which its name leads, so that it counts as
+ * unknown. `runScript` runs on the host of the server `ownId`, where its own name may lead to loopback.
+ */
+export async function revealMovedVoters(
+  voters: readonly Voter[],
+  { hosts, ownId }: { readonly hosts: readonly string[]; readonly ownId: number | undefined },
+  runScript: (script: string) => Promise<string>,
+): Promise<readonly Voter[]> {
+  const others = voters.filter(({ name, address }) => name !== `server.${ownId}` && !hosts.includes(address));
+  if (others.length === 0) return voters;
+  const names = [...hosts, ...others.map(({ address }) => address)];
+  const output = await runScript(
+    `for name in ${scriptText(names)}; do getent ahosts "$name" | while read -r ip _; do echo "resolved $name $ip"; done; done 2>/dev/null; :`,
+  );
+  const resolved = [...output.matchAll(/^resolved (\S+) (\S+)$/gm)];
+  const resolve = (name: string): string[] =>
+    resolved.flatMap(([, one, ip = '']) => (one === name ? ip : []));
+  const known = [...hosts, ...hosts.flatMap(resolve)];
+  const strays = others.filter(({ address }) => !resolve(address).some((ip) => known.includes(ip)));
+  if (!isMajority(voters.length - strays.length, voters.length)) return voters;
+  return voters.map((voter) =>
+    strays.includes(voter) ? { ...voter, address: resolve(voter.address)[0] ?? voter.address } : voter,
+  );
+}
