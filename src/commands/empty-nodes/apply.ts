@@ -54,7 +54,7 @@ export function emptyNodesSteps(plan: Draft<EmptyNodesPlan>): Procedure<Emptying
       },
       ...summarized(
         moving(all),
-        nodes.map((node) => setDataAsideStep(node, moving(node.name), node.hasOneDirectory)),
+        nodes.map((node) => setDataAsideStep(node, moving(node.name), node.walDir)),
       ),
       ...summarized(
         `Start ${started.map(({ name }) => name).join(', ')}.`,

@@ -15,8 +15,8 @@ const nodeSchema = z.strictObject({
   address: z.string(),
   /** The directory that the node reports. It is used if the configuration names none. */
   dataDir: z.string().exactOptional(),
-  /** Set if the node reports that it has no separate write-ahead log. */
-  hasOneDirectory: z.literal(true).exactOptional(),
+  /** The directory of the node's separate write-ahead log, or `null` if it reports that it has none. */
+  walDir: z.string().nullable().exactOptional(),
   /** The cluster whose data the node holds. */
   fingerprint: fingerprintSchema,
   /**
@@ -156,13 +156,12 @@ function describeRescue(
 
 function planNode(
   { name, address, other }: NodeContents,
-  { backedUp, baseDirs, withOneDirectory, isStandby }: EmptyingState,
+  { backedUp, baseDirs, walDirs, isStandby }: EmptyingState,
 ): PlannedNode {
   return {
     name,
     address,
-    ...omitUndefined({ dataDir: baseDirs.get(address) }),
-    ...(withOneDirectory?.includes(address) && { hasOneDirectory: true }),
+    ...omitUndefined({ dataDir: baseDirs.get(address), walDir: walDirs?.get(address) }),
     fingerprint: String(other?.fingerprint ?? backedUp.fingerprint),
     mayHoldOldRecords: !isStandby && (other?.mayHaveOldRecords ?? true),
     mayHoldNewWork: other?.mayHaveWork ?? false,

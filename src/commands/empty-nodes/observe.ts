@@ -26,8 +26,8 @@ export interface EmptyingState extends Pick<NodeControl, 'controlledBy' | 'locat
   readonly storeKind: StoreKind;
   /** The absolute `base-dir` of each node that reports one, by address. */
   readonly baseDirs: ReadonlyMap<string, string>;
-  /** The addresses of the nodes that report no separate write-ahead log. */
-  readonly withOneDirectory?: readonly string[];
+  /** The directory of each node's separate write-ahead log, by address. `null` means that it reports none. */
+  readonly walDirs?: ReadonlyMap<string, string | null>;
   /** Whether a running node reports `auto-provision = true`. */
   readonly provisionsItself: boolean;
   /** Whether a standby was promoted in place of the configured cluster. */
@@ -91,7 +91,11 @@ export async function observeForEmptying(connection: RestateConnection): Promise
     isCopy: (await findStagingCopy(context, { nodes: observed })) !== undefined,
     halfRestored,
     baseDirs: new Map(baseDirs),
-    withOneDirectory: reported.flatMap(({ address, logWalDir }) => (logWalDir === undefined ? address : [])),
+    walDirs: new Map(
+      reported.flatMap(({ address, logWalDir = null }) =>
+        logWalDir === null || logWalDir.startsWith('/') ? [[address, logWalDir] as const] : [],
+      ),
+    ),
     backedUp,
     remains: { ...remains, nodes },
     answering: listAnswered(observed).map(({ address }) => address),

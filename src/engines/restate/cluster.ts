@@ -327,10 +327,10 @@ export interface NodeControl {
   setPartitionsAside(node: NodeLocation, runId: string): Promise<void>;
   /**
    * Moves everything in the stopped node's directory into a subdirectory, so that it starts as a new node.
-   * It also renames the files of a separate write-ahead log. Deletes nothing. `hasOneDirectory` means that the node has
-   * reported no such log.
+   * It also renames the files of a separate write-ahead log. Deletes nothing. `walDir` is the directory that the node has
+   * reported for that log, or `null` if it has reported none.
    */
-  setDataAside(node: NodeLocation, runId: string, hasOneDirectory?: boolean): Promise<void>;
+  setDataAside(node: NodeLocation, runId: string, walDir?: string | null): Promise<void>;
   start(node: NodeLocation): Promise<void>;
   /** Reads from a stopped node's directory which node and cluster it belongs to. Never opens a database. */
   marker(dataDir: string, nodeName?: string): Promise<OfflineMarker>;

@@ -9,10 +9,20 @@ import type { NodeControl, NodeLocation } from '../cluster.ts';
 import { METADATA_DIRECTORY, ownDirectory } from './dataLayout.ts';
 import { readMarker } from './marker.ts';
 import type { NodeWatch } from './nodeWatch.ts';
-import { moveAllData, moveAllDataPlainly, moveMetadata, movePartitions } from './setAside.ts';
+import { moveAllDataPlainly, moveMetadata, movePartitions, moveWalPlainly } from './setAside.ts';
 
 /** An operator needs time to read the instructions and reach the hosts. */
 const PATIENCE = { forMs: 60 * 60_000, everyMs: 1_000 };
+
+/** A node that is down does not report its settings. It cannot start beside the old files, so nothing is lost. */
+const UNKNOWN_WAL = [
+  '# If its settings have log-server.rocksdb-wal-dir, also move the files *.log',
+  '# out of that directory. The node does not start beside them.',
+];
+
+function runIn(directory: string, script: string): string {
+  return `(cd ${scriptText([directory])} && ${script})`;
+}
 
 /** The node's data directory if the configuration names none. */
 export function defaultDataDir({ kind }: ProcessControl, nodeName: string): string {
@@ -61,9 +71,12 @@ export class OperatorNodeControl implements NodeControl {
     this.#setAside(node, scriptText(['sh', '-c', loop]), 'its partition state');
   }
 
-  async setDataAside(node: NodeLocation, runId: string, hasOneDirectory = false): Promise<void> {
-    const general = scriptText(['sh', '-c', moveAllData({ runId, newData: 'leave' })]);
-    this.#setAside(node, hasOneDirectory ? moveAllDataPlainly(runId) : general, 'all its old data');
+  async setDataAside(node: NodeLocation, runId: string, walDir?: string | null): Promise<void> {
+    this.#setAside(node, moveAllDataPlainly(runId), 'all its old data', ({ offline }) => {
+      if (walDir === null) return [];
+      if (walDir === undefined) return UNKNOWN_WAL;
+      return ['# and its write-ahead log:', ...offline(runIn(walDir, moveWalPlainly(runId)))];
+    });
   }
 
   async start(node: NodeLocation): Promise<void> {
@@ -82,16 +95,22 @@ export class OperatorNodeControl implements NodeControl {
   }
 
   /**
-   * Prints a script that is idempotent, and that fails visibly if the node's directory does not exist. A node
+   * Prints a command that is safe to repeat, and that fails visibly if the node's directory does not exist. A node
    * that lacks the part, such as the metadata of a node that uses etcd, has nothing to move. Returns the
    * node's own directory.
    */
-  #setAside(node: NodeLocation, script: string, what: string): string {
+  #setAside(
+    node: NodeLocation,
+    script: string,
+    what: string,
+    further: (commands: HostCommands) => readonly string[] = () => [],
+  ): string {
     const dataDir = node.dataDir ?? defaultDataDir(this.#context.processControl, node.name);
     const own = ownDirectory(dataDir, node.name);
-    this.#report(node, ({ offline }) => [
+    this.#report(node, (commands) => [
       `# while the node is stopped, move ${what} aside:`,
-      ...offline(`(cd ${scriptText([own])} && ${script})`),
+      ...commands.offline(runIn(own, script)),
+      ...further(commands),
     ]);
     return own;
   }

@@ -76,7 +76,7 @@ export async function setPartitionsAside(
 export async function setDataAside(run: RunScript, node: RemoteDirectory, runId: string): Promise<void> {
   const body = `if is_node "$given" || [ -e "$own" ]; then
   enter
-  ${moveAllData({ runId, newData: 'move' })}
+  ${moveAllData(runId)}
   [ ! -d "data.$run.old" ] || flush "data.$run.old"
 fi`;
   await runIn(run, node, body, runId);

@@ -39,32 +39,29 @@ export function movePartitions(move: Move): string {
 }
 
 /** Moves everything into `data.RUN.old`. An interrupted move continues where it stopped. */
-export function moveAllData({ runId, newData }: Move): string {
-  const aside = scriptText([`data.${runId}.old`]);
-  if (newData === 'move') return moveAllInto(aside, runId);
-  // The directory gets its final name last, so that name shows that the move is complete.
-  const partial = scriptText([`data.${runId}.partial.old`]);
-  return [
-    `[ ! -e ${aside} ] || exit 0`,
-    moveAllInto(partial, runId),
-    `mkdir -p ${partial} && mv ${partial} ${aside}`,
-  ].join('; ');
-}
-
-/** The plain form for a node without a separate write-ahead log. `mkdir` fails if the command is pasted again. */
-export function moveAllDataPlainly(runId: string): string {
-  const aside = scriptText([`data.${runId}.old`]);
-  const entries = "find . -mindepth 1 -maxdepth 1 ! -name '*.old' ! -name lost+found";
-  return `mkdir ${aside} && ${entries} -exec mv {} ${aside} ';'`;
-}
-
-function moveAllInto(directory: string, runId: string): string {
+export function moveAllData(runId: string): string {
+  const directory = scriptText([`data.${runId}.old`]);
   const renameInPlace = renameToOld('"./$d"', { runId, newData: 'move' });
   const moveEntry =
     '[ -e "$d" ] || [ -L "$d" ] || continue; ' +
     `if [ -e ${directory}/"$d" ]; then ${renameInPlace}; ` +
     `else mkdir -p ${directory} && mv "./$d" ${directory}/; fi`;
   return [`run=${scriptText([runId])}`, SET_WAL_ASIDE, forEachEntry('* .[!.]*', moveEntry)].join('; ');
+}
+
+/** The form for an operator, which leaves a separate write-ahead log. `mkdir` fails if the command is pasted again. */
+export function moveAllDataPlainly(runId: string): string {
+  return movePlainly("! -name '*.old' ! -name lost+found", `data.${runId}.old`);
+}
+
+/** Runs in the directory of a separate write-ahead log. */
+export function moveWalPlainly(runId: string): string {
+  return movePlainly("-name '[0-9]*.log'", `wal.${runId}.old`);
+}
+
+function movePlainly(condition: string, target: string): string {
+  const aside = scriptText([target]);
+  return `mkdir ${aside} && find . -mindepth 1 -maxdepth 1 ${condition} -exec mv {} ${aside} ';'`;
 }
 
 /** Runs `command` with each match in `$d`, except those that are already set aside. Exits if it fails. */

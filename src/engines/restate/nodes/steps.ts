@@ -40,9 +40,9 @@ export function startNodeStep(node: StepNode, describe: string, name = `start ${
   return nodeStep(node, name, describe, (control, location) => control.start(location));
 }
 
-export function setDataAsideStep(node: StepNode, describe: string, hasOneDirectory?: boolean): NodeStep {
+export function setDataAsideStep(node: StepNode, describe: string, walDir?: string | null): NodeStep {
   const name = `set aside the data of ${nameOf(node)}`;
   return nodeStep(node, name, describe, (control, location, runId) =>
-    control.setDataAside(location, runId, hasOneDirectory),
+    control.setDataAside(location, runId, walDir),
   );
 }
