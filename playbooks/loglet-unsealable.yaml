@@ -119,6 +119,7 @@ steps:
       { finding: [LOG_NOT_WRITABLE, LOG_STUCK_SEALED, SEQUENCER_GONE, LOG_NOT_ACTIVATED, LOGLET_UNSEALABLE] }
     why: The old loglet no longer accepts appends. A new loglet on reachable servers does.
     command: reconfigure ${log}
+    confirmedWith: accept
     each:
       {
         of: log,
@@ -140,6 +141,7 @@ steps:
         - { finding: SEGMENT_UNDER_REPLICATED, not: { finding: SERVER_UNREACHABLE } }
     why: The segments that were on the unreachable servers now have fewer copies than their policy requires.
     command: repair
+    confirmedWith: accept
     needs: { metaStore: [ok, degraded], not: { finding: [FORK, CONTRADICTION] } }
     ifItFails: No data is lost, and the log works. The segments stay under-replicated until their servers return.
     undo: There is nothing to undo, because this step only adds copies.

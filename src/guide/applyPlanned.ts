@@ -1,3 +1,4 @@
+import { listed } from '../core/text.ts';
 import { toArguments } from '../core/consent.ts';
 import { DrError, refusal } from '../core/errors.ts';
 import { hasWork } from '../plans/plan.ts';
@@ -7,6 +8,7 @@ import { isAttended, TOGETHER } from './context.ts';
 import { DecidingScreen } from './decision.ts';
 import type { RunStep } from './format.ts';
 import { Interview } from './interview.ts';
+import { stepEvents } from './progress.ts';
 import { commandText, describePlan, stepExplained } from './text.ts';
 
 const MOST_WORDS = 12;
@@ -72,7 +74,8 @@ export async function applyPlanned(context: Context, step: RunStep, { item, comm
     if (asksFirst && (await interview.askInputs(inputs))) continue;
     // A plan that is refused for another reason than these has its cause in its text.
     if (made.refusal || (missing.length === 0 && made.requirements.isRefused)) runner.say(made.text);
-    else if (missing.length === 0 && !hasWork(made.plan)) screen.showIdle(made);
+    else if (missing.length === 0 && (!hasWork(made.plan) || isConfirmed(context, step, item)))
+      screen.showTitle(made);
     else screen.show(made);
     if (made.refusal) throw refusal(made.refusal.code, made.refusal);
     // An input changes the plan, and with it the risks that the operator is asked to accept.
@@ -162,10 +165,19 @@ function isApplicable({ plan, requirements, refusal }: Planned): boolean {
 
 /** The usual confirmation prompt, which explains the step and shows its whole plan on request. */
 function confirmFor(context: Context, step: RunStep, item: string, planText: string): Confirm {
-  return async ({ message, word }) => {
-    if (context.options.yes) return true;
+  return async ({ message: usual, word }) => {
+    if (context.options.yes || isConfirmed(context, step, item)) return true;
+    const covered = context.playbook.steps.filter((one) => one.do === 'run' && one.confirmedWith === step.id);
+    const titles = covered.map(({ title }) => `"${title}"`);
+    const message = titles.length === 0 ? usual : `This also confirms ${listed(titles)}. ${usual}`;
     const explanation = `${planText}\n\n${stepExplained(step)}`;
     await ask(context, { step: step.id, item, question: 'apply', kind: 'typed', message, word, explanation });
     return true;
   };
+}
+
+/** A plan that needs a consent is a decision of its own. */
+function isConfirmed({ progress }: Context, { id, confirmedWith }: RunStep, item: string): boolean {
+  if (confirmedWith === undefined || progress.consents(id, item).length > 0) return false;
+  return stepEvents(progress.events, 'answer', confirmedWith).some(({ question }) => question === 'apply');
 }

@@ -48,8 +48,8 @@ export class DecidingScreen {
     if (summary !== undefined) this.#context.runner.say(['', ...effectsText(summary.effects)].join('\n'));
   }
 
-  /** The playbook says what remains to be done after a plan without work. */
-  showIdle({ plan, text }: Planned): void {
+  /** For a plan that needs no decision, because it has no work or is already confirmed. */
+  showTitle({ plan, text }: Planned): void {
     const [title = ''] = text.split('\n');
     const lines = [title, ...(plan.problems ?? []).flatMap(attentionText)];
     this.#context.runner.say(this.#mayBeBrief() ? lines.join('\n') : text);

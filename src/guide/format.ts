@@ -149,6 +149,8 @@ const runStepSchema = z.strictObject({
   needs: conditionSchema.optional(),
   /** What each consent means in this disaster. A consent that is not listed gets its general explanation. */
   consents: z.partialRecord(z.enum(RISK_KINDS), prose).optional(),
+  /** An earlier step whose confirmation also covers this one, if it was given. */
+  confirmedWith: z.string().optional(),
   /** The postcondition, which is checked by a new assessment. */
   verify: conditionSchema.optional(),
   /** The exit codes that let the playbook continue. The default is 0 and 3. */

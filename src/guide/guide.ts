@@ -184,10 +184,11 @@ async function askToResume(guide: Guide, { command, startedAt }: Guidance['open'
   return answer === 'go-on';
 }
 
-/** Asks which playbook to run if several fit. The most urgent one is offered first. */
+/** Asks which playbook to run if several fit. The most urgent one is offered first, and a single critical one needs no choice. */
 async function choose(guide: Guide, { proposals }: Guidance): Promise<string> {
   const [first, ...others] = proposals;
-  if (first !== undefined && others.length === 0) return first.playbook;
+  const isClear = others.every(({ severity }) => first?.severity === 'critical' && severity !== 'critical');
+  if (first !== undefined && isClear) return first.playbook;
   return ask(guide, {
     message: `${proposals.length} playbooks fit. Which one first?`,
     choices: proposals.map(({ playbook, title, because }, index) => ({

@@ -160,6 +160,8 @@ function runProblems(path: string, step: RunStep, context: StepScope): void {
   codeProblems(`${path}.each.finding`, step.each?.finding ?? [], say);
   if (step.each?.partial === true && step.each.of !== 'log')
     say(`${path}.each.of`, 'log, because `partial` is set', `"${step.each.of}"`);
+  if (step.confirmedWith !== undefined && (known.get(step.confirmedWith)?.do !== 'run' || step.consents))
+    say(`${path}.confirmedWith`, 'an earlier `run` step, and no `consents` here', `"${step.confirmedWith}"`);
   const from = step.each?.answer;
   if (from !== undefined && known.get(from)?.do !== 'ask')
     say(`${path}.each.answer`, 'an earlier `ask` step', `"${from}"`);

@@ -17,7 +17,7 @@ async function listLastNodeset(sandbox: CliSandbox): Promise<string[]> {
   return (await sandbox.json(0, 'assess')).logs[0].segments.at(-1).nodeset;
 }
 
-const hasTurn = takeTurns('screens of native recoveries', 8);
+const hasTurn = takeTurns('screens of native recoveries', 9);
 
 describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', () => {
   test.each(hasTurn() ? [3, 100] : [3])('of a lost MetaStore with %i logs', async (logs) => {
@@ -98,6 +98,18 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
       expect(last).not.toContain('Nothing was changed');
     },
   );
+
+  test.runIf(hasTurn())('of a forced seal that needs new disks', async () => {
+    const sandbox = await start('--logs', '3', '--servers', '3', '--durability', 'majority');
+    await sandbox.must(0, 'sandbox', 'wipe', 's1', 's2');
+    await sandbox.must(0, 'sandbox', 'start', 's1', 's2');
+    const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
+    expectShort(guided);
+    expect(guided.deciding.at(-1)).toMatch(
+      /Plan: seal .* may lose .* also confirms "Continue in a new loglet"/,
+    );
+    await sandbox.must(0, 'sandbox', 'load', '--entries', '1');
+  });
 
   test.runIf(hasTurn())('of a forced seal with 100 logs', async () => {
     const sandbox = await start('--logs', '100', '--durability', 'count:2');

@@ -239,7 +239,8 @@ function listAssumptions(state: SealState, analysis: Analysis): string[] {
   if (!needsLossRecord(state, analysis)) return [];
   const silent = state.members
     .filter(({ localTail, partialTail }) => (localTail ?? partialTail) === undefined)
-    .map(({ id }) => id);
+    .map(({ id }) => id)
+    .sort();
   return listOf(
     silent.length > 0 &&
       `${silent.join(', ')} are permanently cut off. ` +
