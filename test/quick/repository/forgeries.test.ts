@@ -82,7 +82,7 @@ const KINDS = [
   ['a restore point', /^restore-points\//, /^Restore point .* its signature/],
   ['the registers of Restate', /^restate\//, /^Cannot read the backup restate\/.* its signature/],
   // Without that list, nothing that the revoked key has signed is trusted.
-  ['the list of objects that an old key signed', /^kept\//, /has no archived moment or restore point/],
+  ['the list of objects that an old key signed', /^kept\//, /has no restore point latest/],
 ];
 
 test.each(KINDS)('never uses forged or truncated content that replaces %s', async (_, place, expected) => {

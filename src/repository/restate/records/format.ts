@@ -155,6 +155,8 @@ async function readDocument<T extends { key: string; digest: string }>(
 }
 
 const MISPLACED = { ok: false, problem: 'It was written under a different key.' } as const;
+/** A chunk is closed once its records reach this size. */
+export const CHUNK_BYTES: number = 4 * 1024 * 1024;
 const MAGIC = Buffer.from('VLR1');
 const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 4;

@@ -7,10 +7,11 @@ import {
   type History,
   type LogGap,
 } from '../../../core/restate/restore/history.ts';
+import { processBudget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { IndexedFact } from './factIndex.ts';
-import { type ArchiveProblem, readRecordObject, skimChunk } from './format.ts';
+import { type ArchiveProblem, CHUNK_BYTES, readRecordObject, skimChunk } from './format.ts';
 import { type ChunkRef, type HistoryKeys, parseChunkKey, type TimedSpan } from './keys.ts';
 import type { LoadedHistory } from './load.ts';
 import { decodeRun, joinSpans, type Run, type RunSlice, sliceRun } from './runs.ts';
@@ -46,7 +47,7 @@ type LoadedPiece =
   | { readonly state: 'unreadable'; readonly damage: ArchiveProblem };
 type ChunkFilter = (chunk: TimedSpan) => boolean;
 
-const PARALLEL_CHECKS = 4;
+const PARALLEL_CHECKS = 32;
 /** An index is used much faster than its chunk is downloaded. */
 const INDEXES_AHEAD = 3;
 /** Records are decoded only when their slice is due, because long-lived ones are costly to collect. */
@@ -64,6 +65,8 @@ export class HistoryReader {
   readonly #keys: HistoryKeys;
   readonly #recent: LoadedHistory['recent'];
   readonly #pieces = new Map<number, readonly Piece[]>();
+  /** The stored sizes of the chunks that hold an unusually large record. */
+  readonly #largeChunks = new Map<string, number>();
 
   constructor(
     repository: Repository,
@@ -167,7 +170,7 @@ export class HistoryReader {
   async verify(logId: number, span: Span = this.#extent(logId)): Promise<ArchiveProblem[]> {
     const pieces = (await this.#listPieces(logId)).filter(({ from, to }) => from < span.to && to > span.from);
     const checked = await TaskPool.each(pieces, PARALLEL_CHECKS, async (piece) => {
-      const found = await this.#load(logId, piece);
+      const found = await processBudget.take(this.#weigh(piece), () => this.#load(logId, piece));
       return { piece, damage: found.state === 'unreadable' ? found.damage : undefined };
     });
     const intact = checked.filter(({ damage }) => damage === undefined).map(({ piece }) => piece);
@@ -184,6 +187,11 @@ export class HistoryReader {
     );
   }
 
+  /** A chunk is in memory both as it is stored and inflated. */
+  #weigh(piece: Piece): number {
+    return 'key' in piece ? CHUNK_BYTES + 2 * (this.#largeChunks.get(piece.key) ?? 0) : 0;
+  }
+
   #extent(logId: number): Span {
     const { from = 1n, next = 1n } = findExtent(this.history, logId) ?? {};
     return { from, to: next };
@@ -194,7 +202,9 @@ export class HistoryReader {
     const known = this.#pieces.get(logId);
     if (known !== undefined) return known;
     const extent = this.#extent(logId);
-    const chunks = await listed(this.#repository, this.#keys.chunks(logId), parseChunkKey);
+    const chunks = await listed(this.#repository, this.#keys.chunks(logId), parseChunkKey, {
+      onSize: (key, [size = 0]) => size > CHUNK_BYTES && this.#largeChunks.set(key, size),
+    });
     const pieces = [...chunks, ...(this.#recent.get(logId) ?? [])]
       .filter(({ from, to }) => to > extent.from && from < extent.to)
       .sort((a, b) => ascending(a.from, b.from));

@@ -10,7 +10,7 @@ import { processBudget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { listed, type Repository } from '../../repository.ts';
 import type { DecodeFacts } from './factIndex.ts';
-import { encodeBatch, encodeCheckpoint, encodeChunk, readCheckpoint } from './format.ts';
+import { CHUNK_BYTES, encodeBatch, encodeCheckpoint, encodeChunk, readCheckpoint } from './format.ts';
 import { type HistoryKeys, parseBatchKey, parseNumberedKey } from './keys.ts';
 import { type LoadedHistory, loadHistory } from './load.ts';
 import type { ObjectLocks } from './objectLocks.ts';
@@ -26,7 +26,6 @@ interface Compaction {
   readonly decodeFacts?: DecodeFacts;
 }
 
-const CHUNK_BYTES = 4 * 1024 * 1024;
 const PARALLEL_WRITES = 4;
 /**
  * Compacted batches and replaced checkpoints stay this long. A sync tool lists first and copies later, so it

@@ -1,8 +1,10 @@
 import { ignoreDrError, ignorePortError } from '../../../core/errors.ts';
+import { processBudget } from '../../../system/budget.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { toMissing } from '../../checks/problem.ts';
 import { type PointRef, RestorePoints } from '../../restorePoints.ts';
 import type { Bases } from '../bases/bases.ts';
+import { CHUNK_BYTES } from '../bases/format.ts';
 import { type ArchiveProblem, readCheckpoint, toProblem } from './format.ts';
 import type { HistoryReader } from './historyReader.ts';
 import type { OutlineItem } from './outlines.ts';
@@ -11,7 +13,9 @@ import type { Hole } from './restorable.ts';
 
 /** Finds every unusable object, whether or not a moment needs it. `ArchiveCheck` decides what that means for the moments. */
 
-const PARALLEL_REQUESTS = 4;
+/** The budget limits the downloads of chunks further. */
+const PARALLEL_REQUESTS = 32;
+const PARALLEL_HOLES = 4;
 
 /** Checks the documents of the bases and of the restore points. */
 export async function findBadDocuments(
@@ -56,7 +60,10 @@ export async function findBadChunks(
 }
 
 async function isIntact(store: Bases, digest: string): Promise<boolean> {
-  return (await ignoreDrError(() => store.readChunk(digest), 'E_BAD_DATA')) !== undefined;
+  return await processBudget.take(
+    CHUNK_BYTES,
+    async () => (await ignoreDrError(() => store.readChunk(digest), 'E_BAD_DATA')) !== undefined,
+  );
 }
 
 /** Checks all records of a history through the reader that a restore uses. */
@@ -70,7 +77,7 @@ export async function findBadRecords(
   );
   const holes = await TaskPool.each(
     found.flat().flatMap((problem) => (problem.records ? [{ ...problem.records, problem }] : [])),
-    PARALLEL_REQUESTS,
+    PARALLEL_HOLES,
     async (hole) => ({ ...hole, intactUntil: await findTimeBefore(reader, hole) }),
   );
   return { problems: [...(await verifyStart(archive, reader)), ...found.flat()], holes };
