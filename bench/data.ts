@@ -9,13 +9,20 @@ import { BenchCluster, LOG } from './harness/cluster.ts';
 import { type Cost, measureCost } from './harness/cost.ts';
 import { configureRepository, inBucket, MIB } from './harness/dataPeers.ts';
 import { createEvent } from './harness/events.ts';
+import { measureCheckFloor } from './harness/floor.ts';
 import { atMost, compare } from './harness/lines.ts';
 import { single } from './harness/measure.ts';
 import { listUninstalled, runProgram, vlogDr } from './harness/programs.ts';
 import { initRestic } from './harness/restic.ts';
 import { type S3Peer, startS3WithTls } from './harness/s3Peer.ts';
 
-const GOAL = { storedBytes: { most: 1.2 }, backupCpu: { most: 2 }, restoreCpu: { most: 3 }, restoreMb: 400 };
+const GOAL = {
+  storedBytes: { most: 1.2 },
+  backupCpu: { most: 2 },
+  checkCpu: { most: 1.3 },
+  restoreCpu: { most: 3 },
+  restoreMb: 400,
+};
 const NEWLINE = Buffer.from('\n');
 
 interface Content {
@@ -68,6 +75,7 @@ async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes
   say(`${name}: checking`);
   const check = await measureCost(() => vlogDr(['backups', 'verify', ...config]));
   const resticCheck = await measureCost(() => restic('check', '--read-data'));
+  const floor = { cpuMs: await measureCheckFloor(s3, 'encrypted', original) };
 
   say(`${name}: restoring`);
   await cluster.sandbox('wipe', ...holders);
@@ -87,12 +95,18 @@ async function measure(setting: Setting, s3: S3Peer, content: Content, mebibytes
   for (const repository of ['encrypted', 'restic']) await storage.remove(repository);
 
   const rate = ({ ms }: Cost) => single((1_000 * mebibytes) / ms, 'MiB/s');
-  const cpu = ({ cpuMs }: Cost) => single(cpuMs / 1_000, 's');
+  const cpu = ({ cpuMs }: Pick<Cost, 'cpuMs'>) => single(cpuMs / 1_000, 's');
   return [
     compare(`${name}: stored size`, stored, ['restic', resticStored], content.storedBytes),
     compare(`${name}: backup`, rate(backup), ['restic', rate(resticBackup)]),
     compare(`${name}: backup, CPU time`, cpu(backup), ['restic', cpu(resticBackup)], GOAL.backupCpu),
     compare(`${name}: \`backups verify\`, CPU time`, cpu(check), ['restic', cpu(resticCheck)]),
+    compare(
+      `${name}: \`backups verify\`, against the floor`,
+      cpu(check),
+      ["Node's floor", cpu(floor)],
+      GOAL.checkCpu,
+    ),
     compare(`${name}: restore to a file`, rate(restore), ['restic', rate(resticRestore)]),
     compare(`${name}: restore, CPU time`, cpu(restore), ['restic', cpu(resticRestore)], GOAL.restoreCpu),
     atMost(`${name}: restore, peak memory`, single(peakMb, 'MB'), GOAL.restoreMb),

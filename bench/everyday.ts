@@ -9,6 +9,7 @@ import { MIB } from './harness/dataPeers.ts';
 import { createEvent } from './harness/events.ts';
 import { atMost, compare } from './harness/lines.ts';
 import { type Measured, single, statisticsOf } from './harness/measure.ts';
+import { measureInstalledBytes } from './harness/packageSize.ts';
 import { readCpuMs } from './harness/processUsage.ts';
 import { BIN, type Ran, runProgram } from './harness/programs.ts';
 
@@ -19,6 +20,7 @@ const GOAL = {
   tail: { most: 6 },
   completionMs: 300,
   megabytes: 500,
+  installedMib: 100,
 };
 const MEMBERS = ['m1', 's1', 's2', 's3'];
 const RESTORE = 'restore --to latest --apply --yes';
@@ -33,6 +35,11 @@ export const everyday: Benchmark = {
       ...(await compareReleases(setting, mebibytes)),
       ...(await measureStarts(setting)),
       await measureMemory(setting, mebibytes),
+      atMost(
+        'the files of the installed npm package',
+        single((await measureInstalledBytes()) / MIB, 'MiB'),
+        GOAL.installedMib,
+      ),
     ];
     return { lines, notes: [`Each log holds ${mebibytes} MiB.`] };
   },
