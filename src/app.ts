@@ -119,7 +119,16 @@ export async function createApp(
       return { discovery, cluster: opened(new GrpcRestateCluster({ addresses, resolve, requestTimeoutMs })) };
     },
     connectClient: async ({ create } = { create: false }) =>
-      connected(await connect(await loadOnce(), { ...context, version, create, interrupt, isClient: true })),
+      connected(
+        await connect(await loadOnce(), {
+          ...context,
+          version,
+          create,
+          interrupt,
+          isClient: true,
+          opensBucketLater: !create,
+        }),
+      ),
     connect: async (request) => await connectWith(await loadOnce(), request?.create),
     connectWith: (loaded) => connectWith(loaded),
     connectTo: async (file, request) =>

@@ -2,6 +2,7 @@ import type { Config, RepositoryConfig, RestateConfig } from '../../config/confi
 import { DrError, isPortError, type PortError } from '../../core/errors.ts';
 import { type BackendOptions, openBackend, repositoryScheme } from '../../repository/backends/schemes.ts';
 import { requireConditionalWrites } from '../../repository/conditionalWrites.ts';
+import { openAtFirstUse } from '../../repository/deferred.ts';
 import { withoutForeignNames } from '../../repository/layout.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { keyless } from '../../repository/signed/keyless.ts';
@@ -16,6 +17,8 @@ export interface ConnectOptions extends Runtime {
   readonly create: boolean;
   /** True for the library and the commands of an application, which work without access to the repository. */
   readonly isClient?: boolean;
+  /** True for a short command of an application, which usually does not need the repository. */
+  readonly opensBucketLater?: boolean;
   /** A restore may create things, but must also work with a store that can only be read. */
   readonly isRestore?: boolean;
   /** Aborted when the process is asked to end. */
@@ -34,12 +37,21 @@ export async function openConfiguredRepository(
     source,
   }: Pick<Config, 'repository' | 'stateDir' | 'source'> & Pick<RestateConfig, 'timeouts'>,
   create: boolean,
-  context: Pick<ConnectOptions, 'reporter' | 'interrupt' | 'clock' | 'create' | 'isClient' | 'isRestore'>,
+  context: Omit<ConnectOptions, 'random' | 'prompter' | 'version'>,
 ): Promise<Repository | undefined> {
   if (repository === undefined) return undefined;
   const { reporter, interrupt, clock } = context;
   const isForBackup = context.create && context.isClient !== true && context.isRestore !== true;
-  const request = { ...repository, firstAnswerMs: timeouts.requestMs, stateDir, interrupt, isForBackup };
+  // Whether a repository has locks must be known at once.
+  const opensLater = context.opensBucketLater === true && repository.retention === undefined;
+  const request = {
+    ...repository,
+    firstAnswerMs: timeouts.requestMs,
+    stateDir,
+    interrupt,
+    isForBackup,
+    opensLater,
+  };
   const { url, keys } = repository;
   if (keys === undefined || source === undefined)
     return keyless(await openRepositoryAt(request, create, reporter));
@@ -52,6 +64,7 @@ export type RepositoryToOpen = RepositoryConfig &
   Pick<BackendOptions, 'firstAnswerMs' | 'stateDir' | 'isReadOnly' | 'interrupt'> & {
     /** An unsuitable store is then refused at once, because a backup of an idle cluster may write nothing. */
     readonly isForBackup?: boolean;
+    readonly opensLater?: boolean;
   };
 
 export async function openRepositoryAt(
@@ -70,9 +83,10 @@ async function openRepositoryStore(
   create: boolean,
   reporter?: Reporter,
 ): Promise<Repository> {
-  const store = await openStore(config, create, reporter);
+  const open = (): Promise<Repository> => openStore(config, create, reporter);
   // A directory needs no test, because a hard link never replaces a file.
-  if (repositoryScheme(config.url) === 'file') return withoutForeignNames(store);
+  if (repositoryScheme(config.url) === 'file') return withoutForeignNames(await open());
+  const store = config.opensLater ? openAtFirstUse(config.url, open) : await open();
   const tested = await requireConditionalWrites(store, { testsNow: config.isForBackup === true });
   return withoutForeignNames(from('repository', tested));
 }
