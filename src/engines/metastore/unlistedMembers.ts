@@ -82,7 +82,7 @@ export function listUnlistedVoters(known: KnownMembers, lists: Lists): UnreadDat
     const hasMoved = configured.some(({ name }) => `member.${name}` === voter.name);
     const advice = hasMoved
       ? 'correct the addresses of that member in `metaStore.members`'
-      : describeEntry(voter);
+      : describeEntry(metaStore, voter);
     return {
       name: hasMoved ? `${voter.name}@${voter.address.replace(/^\w+:\/\//, '')}` : voter.name,
       isVoter: true,
@@ -94,9 +94,18 @@ export function listUnlistedVoters(known: KnownMembers, lists: Lists): UnreadDat
   return [...new Map(unread.map((one) => [one.name, one])).values()];
 }
 
-function describeEntry({ name, address, clientUrl = 'CLIENT_URL' }: Voter): string {
-  if (name.startsWith('server.'))
-    return 'add it to `metaStore.url` and `metaStore.members`. If a member already has another name for it, set this one as its `host`';
+function describeEntry(
+  metaStore: KnownMembers['metaStore'],
+  { name, address, clientUrl = 'CLIENT_URL' }: Voter,
+): string {
+  if (metaStore.kind === 'zookeeper') {
+    const same = metaStore.members?.find(({ myid }) => `server.${myid}` === name);
+    const action = same ? `correct the address of ${same.name} in` : 'add it to';
+    return (
+      `${action} \`metaStore.url\` and \`metaStore.members\`. ` +
+      `Only if ${address} is the very machine of a configured member, set that name as the member's \`host\``
+    );
+  }
   const entry = { name: name.replace(/^member\./, ''), clientUrl, peerUrl: address };
   return `add ${formatYaml(entry)} to \`metaStore.members\``;
 }

@@ -120,6 +120,27 @@ describe('the members of ZooKeeper', () => {
     });
   });
 
+  test('exclude the servers that the URL still lists after they were removed', async () => {
+    const up = { 'a.test:2181': 1, 'b.test:2181': 2, '[fd00::3]:2183': 3 };
+    const url = 'zk://a.test,b.test,[fd00::3]:2183';
+    expect((await locate(url, up)).nonVoters).toEqual([]);
+    expect((await locate(url, { 'a.test:2181': 1 })).nonVoters).toEqual([]);
+    expect((await locate(`${url},up.test,down.test`, { ...up, 'up.test:2181': 5 })).nonVoters).toEqual([
+      'up.test:2181',
+      'down.test:2181',
+    ]);
+  });
+
+  test("are those in a server's settings, if it still publishes older lines", async () => {
+    const settings = LINES.split('\n').slice(0, 2).join('\n');
+    const ask = async ({ host }) => {
+      const myid = { 'a.test': 1, 'b.test': 2 }[host];
+      if (myid === undefined) throw new PortError('unavailable', { subject: 'zookeeper', message: 'down' });
+      return { myid, config: LINES, settings };
+    };
+    expect((await locateMembers('zk://a.test,b.test/p', ask)).unconfigured).toEqual([]);
+  });
+
   test('include the voters that only some servers list, as during a rolling restart', async () => {
     const sizes = { h1: 3, h2: 4, h3: 3, h4: 5, h5: 5 };
     const { unconfigured, voters } = await locateMembers('zk://h1,h2,h3/p', async ({ host }) => ({

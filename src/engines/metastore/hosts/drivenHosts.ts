@@ -18,7 +18,7 @@ import {
   type MemberHostsOptions,
 } from './memberHosts.ts';
 import type { MemberProduct, NewData } from './product.ts';
-import { revealMovedVoters } from './voterHosts.ts';
+import { describeSurplus, revealMovedVoters } from './voterHosts.ts';
 
 const STOPPING = { forMs: 5 * GRACE_SECONDS * 1_000, everyMs: 250 };
 /** A member may have to be scheduled, attach its volume and load a large snapshot. */
@@ -180,6 +180,11 @@ export class DrivenHosts<Member extends { readonly name: string }> implements Me
   async #resolveVoters(found: Inspection): Promise<Inspection> {
     const { server, layout } = found;
     if (layout.voters === undefined) return found;
+    if (layout.voters.length < this.#members.length)
+      throw obstacle(
+        server,
+        `it lists ${layout.voters.length} voters, ${describeSurplus(this.#members.length)}`,
+      );
     const hosts = this.#members
       .map((member) => this.#product.locate(member))
       .flatMap((one) => [serverHost(one), one.address.replace(/^\[|\]?:\d+$/g, '')]);

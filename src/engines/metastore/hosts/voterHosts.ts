@@ -7,6 +7,23 @@ import type { Voter } from '../memberList/memberList.ts';
 /** The operator's confirmation that no other host lists further voters. The operator's script sets `$compared` for it. */
 export const VOTERS_COMPARED = '--voters-compared';
 
+export interface ExpectedVoters {
+  /** The hosts in the members' client addresses, and those of the other known voters. */
+  readonly addresses: readonly string[];
+  /** The members' `host` settings. Nothing shows that these are the same machines as their addresses. */
+  readonly aliases: readonly string[];
+  readonly members: number;
+  readonly others: number;
+}
+
+/** The rest of the message for a host that lists too few voters. The members that it lacks could never join. */
+export function describeSurplus(members: number): string {
+  return (
+    `but the configuration has ${members} members. Give every host a server.N line for each member, ` +
+    'or remove the former members from metaStore.url and metaStore.members'
+  );
+}
+
 /**
  * Returns the check for a host that vlog-dr cannot inspect. Another voter would join the new ensemble, and drop data that
  * only it has. It may have replaced a known one, and even taken over its id, so each line must name a known host, or
@@ -15,24 +32,33 @@ export const VOTERS_COMPARED = '--voters-compared';
  * With `reconfigEnabled`, a host that has missed a change adopts the newer list from such a voter as soon as it starts.
  * The two may then form a majority, so the script of the next host would refuse too late.
  */
-export function checkVoters(hosts: readonly string[], mostVoters: number): string[] {
+export function checkVoters({ addresses, aliases, members, others }: ExpectedVoters): string[] {
   return [
     'dynamic=; [ ! -r "$config" ] || dynamic=$(setting dynamicConfigFile)',
     '[ -z "$dynamic" ] || [ ! -e "$dynamic" ] || [ -r "$dynamic" ] || fail "cannot read $dynamic"',
     'voters() { cat "$config" "$dynamic" 2>/dev/null | tr -d " \\r" | grep "^server[.]" | grep -v :observer || :; }',
     'names() { for name; do echo "$name"; getent ahosts "$name" 2>/dev/null | cut -d" " -f1; done; }',
-    `known=$(echo 0.0.0.0; echo ::; names ${scriptText(hosts)})`,
-    `unknown=$(voters | while read -r line; do names "$(echo "$line" | sed -E 's/^[^=]*=\\[?//; s/]?:[0-9]+:[0-9]+([:;|].*)?$//')" | ` +
-      'grep -qxF "$known" || echo "$line"; done)',
-    `[ "$(voters | wc -l)" -le ${mostVoters} ] || unknown=\${unknown:-$(voters)}`,
+    `hosts() { names "$(echo "$1" | sed -E 's/^[^=]*=\\[?//; s/]?:[0-9]+:[0-9]+([:;|].*)?$//')" | sort -u; }`,
+    'except() { known=$(echo 0.0.0.0; echo ::; names "$@"); ' +
+      'voters | while read -r line; do hosts "$line" | grep -qxF "$known" || echo "$line" "($(echo $(hosts "$line")))"; done; }',
+    `unknown=$(except ${scriptText([...addresses, ...aliases])})`,
+    'count=$(voters | wc -l)',
+    `[ $count -le ${members + others} ] || unknown=\${unknown:-$(voters)}`,
     '[ -z "$unknown" ] || fail "$config lists servers that vlog-dr does not know, and that may have the newest data:" $unknown. ' +
-      '"List every server in metaStore.url and metaStore.members, and plan again. If a member has another name here, set that as its host." ' +
+      '"If a server was added or has moved, put its current address into metaStore.url and metaStore.members, and plan again." ' +
+      '"Only if such a name belongs to the very machine of a configured member, set it as the host of that member." ' +
       '"If the servers are permanently lost, correct the server.N lines on every host instead, and run this script again."',
-    '[ -n "$compared" ] || { [ -z "$dynamic" ] && ! grep -qsi "^ *reconfigEnabled *= *true" "$config"; } || ' +
-      'fail "This host may have missed a reconfiguration. A voter that it does not know would join it at once, and drop data that only that voter has." ' +
+    `[ $count = 0 ] || [ $count -ge ${members} ] || fail "this host lists $count voters, ${describeSurplus(members)}"`,
+    `aliased=$(except ${scriptText(addresses)})`,
+    // One flag answers both doubts, so the operator must see both.
+    'doubts=; doubt() { [ -n "$compared" ] || { echo "$*" >&2; doubts=yes; }; }',
+    '[ -z "$aliased" ] || doubt "These servers match a member only by its host, and do not lead to its address:" $aliased. ' +
+      '"If one is another machine, that voter has moved, and would drop data that only it has. In that case, correct its address, and plan again."',
+    '{ [ -z "$dynamic" ] && ! grep -qsi "^ *reconfigEnabled *= *true" "$config"; } || ' +
+      'doubt "This host may have missed a reconfiguration. A voter that it does not know would join it at once, and drop data that only that voter has." ' +
       '"This host knows:" $(voters). "On every other ZooKeeper host that still exists, read the file that dynamicConfigFile names." ' +
-      '"If one lists another server, add that to metaStore.url and metaStore.members, and plan again." ' +
-      `"Otherwise run this script again with ${VOTERS_COMPARED}."`,
+      '"If one lists another server, add that to metaStore.url and metaStore.members, and plan again."',
+    `[ -z "$doubts" ] || fail "If you find no other machine, run this script again with ${VOTERS_COMPARED}."`,
   ];
 }
 

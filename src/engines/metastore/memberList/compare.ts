@@ -14,6 +14,9 @@ import { proposeSettings } from './proposal.ts';
 /** After this long, the clients of a replaced store have been restarted, and its hosts may serve other purposes. */
 const WATCH_FORMER_MS = 7 * DAY_MS;
 const KEPT_IDENTITIES = 20;
+const OLD_LINES =
+  ' If you have removed a server from every `zoo.cfg`, ZooKeeper may still publish the old list. In that case, add `conf` to ' +
+  '`4lw.commands.whitelist`, and restart the servers one at a time.';
 
 export function compareMembers(
   metaStore: AnyConfig['metaStore'],
@@ -26,14 +29,17 @@ export function compareMembers(
         ({ wasConfigured }) => !wasConfigured,
       )
     : [];
-  const { unconfigured, unlocated, misdirected = [], readdressed = [] } = list;
+  const { unconfigured, unlocated, nonVoters = [], misdirected = [], readdressed = [] } = list;
   const messages = listOf(
     unconfigured.length > 0 &&
       `${metaStoreTraits(metaStore.kind).product} lists ${listed(unconfigured)}, but the configuration does not. ` +
         `A recovery could not use ${inflect(unconfigured.length, 'its', 'their')} data. ` +
         (unlocated.length > 0
-          ? 'Add every member to `metaStore`.'
+          ? `Add every member to \`metaStore\`.${metaStore.kind === 'zookeeper' ? OLD_LINES : ''}`
           : `Unless you are moving a member, make \`metaStore\` agree with ${proposeSettings(metaStore, list)}`),
+    nonVoters.length > 0 &&
+      `The configuration lists ${listed(nonVoters)}, but ZooKeeper has no such voter. A recovery would count the wrong majority. ` +
+        `Unless you are adding a member, remove ${inflect(nonVoters.length, 'it', 'them')} from \`metaStore.url\` and \`metaStore.members\`.`,
     dropped.length > 0 &&
       `etcd also had ${listed(dropped.map(describeVoter))}, which the configuration lacks, and which ` +
         '`etcd --force-new-cluster` may have dropped. Such a member may have the latest data, so add it to ' +

@@ -27,6 +27,8 @@ export interface MemberList<Member = object> {
   readonly unlocated: readonly string[];
   /** The voters that the configuration lacks. A recovery would neither stop nor restore them. */
   readonly unconfigured: readonly string[];
+  /** ZooKeeper: the configured addresses of servers that have no vote. */
+  readonly nonVoters?: readonly string[];
   /** etcd: the configured members that are running, but not at their `clientUrl`. */
   readonly misdirected?: readonly string[];
   /** etcd: the client addresses of the members whose command line has `--force-new-cluster`. */

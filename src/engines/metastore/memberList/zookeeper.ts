@@ -91,7 +91,7 @@ export async function locateMembers(
       if (participants.every(({ myid }) => myid !== found.myid)) participants.push(found);
     return participants.slice(known);
   };
-  for (const reply of replies) addNew(`${reply?.config ?? ''}\n${reply?.settings ?? ''}`);
+  for (const reply of replies) addNew(reply?.settings?.match(PARTICIPANT) ? reply.settings : reply?.config);
   const unanswered = participants.filter(
     ({ myid }) => !replies.some((one) => one?.config && one.myid === myid),
   );
@@ -130,6 +130,11 @@ export async function locateMembers(
   return {
     settings: { ...(isChanged && { url: complete }), members },
     unlocated: unlocated.map(toVoter).map(describeVoter),
+    nonVoters: address.servers.map(formatServer).filter((_, at) => {
+      const myid = configured[at] ?? ids[at];
+      if (participants.length === 0 || replies[at]?.config === '') return false;
+      return myid === undefined ? remaining.length === 0 : participants.every((one) => one.myid !== myid);
+    }),
     unconfigured: omitted.map(toVoter).map(describeVoter),
     identity: identify(config, url),
     addresses: splitUrl(complete),

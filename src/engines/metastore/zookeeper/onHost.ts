@@ -13,7 +13,7 @@ import type {
   NewData,
   ReadFile,
 } from '../hosts/product.ts';
-import { checkVoters } from '../hosts/voterHosts.ts';
+import { checkVoters, type ExpectedVoters } from '../hosts/voterHosts.ts';
 import { nameFallback, parseStateFiles, type StateFile, VERSION_DIR } from './dataDirectory.ts';
 import { readServers } from './observers.ts';
 
@@ -73,17 +73,17 @@ function checkSettings(
     myid !== undefined &&
       `! ${HAS_ID} || [ "$(tr -dc 0-9 <"$data/myid")" -eq ${myid} ] || ` +
         `fail "this is not the host of ${name}, because $data/myid does not say ${myid}"`,
-    ...(known === undefined
-      ? []
-      : checkVoters(listKnownHosts(known), known.members.length + known.others.length)),
+    ...(known === undefined ? [] : checkVoters(expectVoters(known))),
   );
 }
 
-function listKnownHosts({ members, others }: KnownVoters<ZooKeeperMemberConfig>): string[] {
-  return [
-    ...members.flatMap(({ address, host }) => listOf(readHost(address), host)),
-    ...others.map(({ address }) => address),
-  ];
+function expectVoters({ members, others }: KnownVoters<ZooKeeperMemberConfig>): ExpectedVoters {
+  return {
+    addresses: [...members.map(({ address }) => readHost(address)), ...others.map(({ address }) => address)],
+    aliases: members.flatMap(({ host }) => host ?? []),
+    members: members.length,
+    others: others.length,
+  };
 }
 
 /**

@@ -34,6 +34,7 @@ async function paste(
   name: keyof typeof PRODUCTS,
   expected: Partial<Expectation> = {},
   flags = '',
+  members = 1,
 ): Promise<string> {
   const product = PRODUCTS[name];
   const addresses = { clientUrl: 'http://m1.invalid:2379', address: 'm1.invalid:2181' };
@@ -52,7 +53,7 @@ async function paste(
   const hosts = new PrintedHosts(
     { kind: 'systemd', unit: 'meta' },
     product as never,
-    [member],
+    Array(members).fill(member),
     reporter as never,
   );
   const data = { prepare: () => [`mkdir $new/${product.stateDir}`], finish: () => [], remarks: [] };
@@ -107,7 +108,7 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
     ['1=m1.invalid 2=m2.invalid 3=127.0.0.1', false],
     ['1=m1.invalid 2=m2.invalid 3=127.0.0.1 4=observer:1:2:observer', false],
     ['1=a.invalid 2=b.invalid 3=c.invalid', true],
-    ['1=alias.invalid 2=m2.invalid 3=localhost', false],
+    ['1=m1.invalid 2=m2.invalid 3=localhost', false],
     ['1=m1.invalid 2=moved 3=127.0.0.1', true],
     ['1=0.0.0.0 2=moved 3=127.0.0.1', true],
     ['7=a 8=b 9=c', true],
@@ -170,13 +171,27 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
     expect(await paste('etcd')).toEqual(error && expect.stringContaining(error));
   });
 
+  test("for ZooKeeper does not take a member's `host` as proof that a name leads to that member", async () => {
+    await put('zoo.cfg', 'dataDir=@/data\nserver.1=alias.invalid:2888:3888\nserver.2=m2.invalid:2888:3888\n');
+    expect(await paste('zookeeper', { otherVoters: others })).toMatch(/only by its host.*server.1=alias/);
+    expect(await paste('zookeeper', { otherVoters: others }, '--voters-compared')).toBe('');
+  });
+
+  test('for ZooKeeper refuses a host that lists fewer voters than there are members', async () => {
+    await put('zoo.cfg', 'dataDir=@/data\nserver.1=m1.invalid:2888:3888\nserver.2=m1.invalid:2889:3889\n');
+    expect(await paste('zookeeper', { otherVoters: [] }, '', 3)).toContain('lists 2 voters, but the');
+    expect(await paste('zookeeper', { otherVoters: [] }, '', 2)).toBe('');
+  });
+
   test('for ZooKeeper reads the voters of a dynamic configuration', async () => {
     await put('zoo.cfg', 'dataDir=@/data\ndynamicConfigFile=@/zoo.dynamic\n');
     const line = (id, host) => `server.${id}=${host}.invalid:2888:3888:participant;0.0.0.0:2181\n`;
     await put('zoo.dynamic', line(1, 'm1') + line(2, 'm2') + line(4, 'new'));
     expect(await paste('zookeeper', { otherVoters: others }, '--voters-compared')).toContain('server.4=new');
     await put('zoo.dynamic', line(1, 'm1') + line(2, 'm2') + line(3, 'alias'));
-    expect(await paste('zookeeper', { otherVoters: others })).toMatch(/missed a reconf.*--voters-compared/);
+    expect(await paste('zookeeper', { otherVoters: others })).toMatch(
+      /only by its host.*missed a reconf.*--voters-compared/s,
+    );
     expect(await paste('zookeeper', { otherVoters: others }, '--voters-compared --set-aside m1')).toBe('');
   });
 
