@@ -138,7 +138,7 @@ steps:
     when:
       any:
         - { finding: SEGMENT_ONLY_IN_REPOSITORY }
-        - { finding: SEGMENT_UNDER_REPLICATED, not: { finding: SERVER_UNREACHABLE } }
+        - { finding: SEGMENT_UNDER_REPLICATED, not: { finding: [SERVER_UNREACHABLE, SEGMENT_LOST] } }
     why: The segments that were on the unreachable servers now have fewer copies than their policy requires.
     command: repair
     confirmedWith: accept

@@ -179,12 +179,14 @@ steps:
 afterwards:
   - when: { finding: SEGMENT_ONLY_IN_REPOSITORY }
     text: Keep the repository. It holds the only copy of some entries until `vlog-dr repair --apply` has succeeded.
-  - >-
-    If neither a backup nor an old disk can bring the entries back, run `vlog-dr verify --apply --accept-loss LOG` to record
-    the loss. After a recovery, trimming stays disabled until you do.
+  - when: { finding: [SEGMENT_LOST, SEGMENT_UNREADABLE] }
+    text: >-
+      If neither a backup nor an old disk can bring the entries back, run `vlog-dr verify --apply --accept-loss LOG` to record
+      the loss. After a recovery, trimming stays disabled until you do.
   - when: { finding: [SEGMENT_LOST, LOSS_RECORDED] }
     text: Inform the owners of the data which positions are missing. Readers also get an error for those positions.
-  - >-
-    A backup of the entries (`restore`), or an old disk whose server has not been retired, can still bring the positions
-    back later.
+  - when: { finding: [SEGMENT_LOST, SEGMENT_UNREADABLE] }
+    text: >-
+      A backup of the entries (`restore`), or an old disk whose server has not been retired, can still bring the positions
+      back later.
   - Keep `vlog-dr backup --follow` running, so that the repository has the entries if another segment is lost.

@@ -213,13 +213,16 @@ async function proposed(
   const proposal = proposals.find((one) => one.playbook === id);
   const playbook = playbooks.find((one) => one.id === id);
   if (proposal === undefined || playbook === undefined) throw new Error(`playbook ${id} was not proposed`);
-  runner.say(proposalText(proposal));
-  const start = (chosen: Guide['options']) =>
-    startPlaybook(app, chosen, { runner, playbooks, playbook, isProposed: true });
   // The playbook's own first question comes before it does anything.
   const [first] = playbook.steps;
-  if (first?.do === 'decide' && holds(first.when ?? {}, { assessment, ...NO_ANSWERS }))
-    return await start(options);
+  const asksFirst = first?.do === 'decide' && holds(first.when ?? {}, { assessment, ...NO_ANSWERS });
+  // The states that such a question shows, and the summary above it, already give the reasons.
+  runner.say(
+    proposalText(asksFirst && first.show && !app.out.isVerbose ? { ...proposal, because: [] } : proposal),
+  );
+  const start = (chosen: Guide['options']) =>
+    startPlaybook(app, chosen, { runner, playbooks, playbook, isProposed: true });
+  if (asksFirst) return await start(options);
   for (;;) {
     const answer = await ask(guide, {
       message: 'Begin?',

@@ -13,6 +13,15 @@ export const planAdmit = planner(draftAdmit, admitSteps);
 export const admitKind: NativePlanKind<AdmitPlan> = {
   steps: admitSteps,
   text: admitText,
+  summarize: (plan) => ({
+    effects: { logs: [] },
+    brief: {
+      situation: [
+        `Plan: admit ${listed(listStores(plan).map(({ server }) => server))} with new, empty disks. No entry is changed.`,
+      ],
+      doubts: [],
+    },
+  }),
   refuseUnlessApplicable: (plan) => refuseByDecision(plan, 'E_NOT_ADMISSIBLE'),
   apply: async (plan, { cluster, journal }) => {
     await applyAdmit({ cluster, plan, journal });

@@ -26,7 +26,7 @@ export function verifyText(result: Verification, isLed = false): string {
   const shown = all.slice(0, LISTED);
   return listOf(
     `${cluster.name}: ${headline(result)}`,
-    ...describeChecked(result).slice(0, isLed ? 1 : undefined),
+    ...(isLed ? [] : describeChecked(result)),
     ...shown.flatMap(problemText),
     all.length > shown.length && `  … and ${all.length - shown.length} more (--json lists all)`,
     ...completed.map((one) => `Log ${one.logId}: added ${intervals([one])} to the copy on ${one.server}.`),

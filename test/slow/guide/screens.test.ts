@@ -93,14 +93,14 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
       const { last, exit } = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
       expect([exit, last]).toEqual([
         5,
-        expect.stringMatching(/Your logs Log \d+ may lose .* remain in effect.*admit/),
+        expect.stringMatching(/Your logs Logs? \d.* may lose .* remain in effect.*admit/),
       ]);
       expect(last).not.toContain('Nothing was changed');
     },
   );
 
   test.runIf(hasTurn())('of a forced seal that needs new disks', async () => {
-    const sandbox = await start('--logs', '3', '--servers', '3', '--durability', 'majority');
+    const sandbox = await start('--logs', '2', '--servers', '3', '--durability', 'majority');
     await sandbox.must(0, 'sandbox', 'wipe', 's1', 's2');
     await sandbox.must(0, 'sandbox', 'start', 's1', 's2');
     const guided = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);

@@ -5,7 +5,7 @@ import { refusal } from '../../../core/errors.ts';
 import { adviseReaching } from '../../../core/native/knownServers.ts';
 import { joined } from '../../../core/native/reconstruct/segments.ts';
 import type { SealStep } from '../../../core/native/seal.ts';
-import { anyOfText, listOf, logsText } from '../../../core/text.ts';
+import { anyOfText, listed, listOf, logsText } from '../../../core/text.ts';
 import { assertNotAlive, checkPromptly } from '../../../engines/native/observe/liveness.ts';
 import { describeLostPositions, type Effects, NOTHING_LOST } from '../../../plans/effects.ts';
 import { exitByDecision, refuseByDecision } from '../../../plans/flow.ts';
@@ -71,12 +71,21 @@ function describeEffects(plans: readonly SealPlan[]): Effects {
     logs: listOf(
       describeLostPositions(losses) ??
         (plans.length > 0 && plans.every(({ sealable }) => sealable) && NOTHING_LOST),
+      describeBackedUp(plans),
     ),
     temporary: listOf(
       thin.length > 0 &&
         `Parts of ${logsText(thin.map(({ logId }) => logId))} may have too few copies until a repair.`,
     ),
   };
+}
+
+/** The seal knows only where the backed-up entries end, and not whether they are intact. */
+function describeBackedUp(plans: readonly SealPlan[]): string | undefined {
+  const helped = plans.filter(({ gaps = [], backedUp = 0n }) => gaps.some(({ from }) => from < backedUp));
+  if (helped.length === 0) return undefined;
+  const ends = helped.slice(0, 2).map(({ logId, backedUp }) => `log ${logId} up to ${backedUp}`);
+  return `The backups have ${listed(listOf(...ends, helped.length > 2 && 'more'))}, which you can restore afterwards.`;
 }
 
 function refuseUnlessApplicable(plan: SealPlan): void {

@@ -62,7 +62,7 @@ export function sealSummary(plan: SealPlan, isBrief = false): string {
   const below = gaps === undefined ? '' : `${gapsText(gaps)}, and `;
   if (!sealable)
     return (
-      `some acknowledged entries may exist only on unreachable servers.${settleText(wouldSettle)}` +
+      `some acknowledged entries may exist only on unreachable servers or lost disks.${settleText(wouldSettle)}` +
       (isBrief ? '' : ` Without them the log ends at ${tail}. POSSIBLY LOST: ${below}from ${tail} on.`)
     );
   if (decision === 'apply' && needs.length > 0) return problems.join(' ');

@@ -76,7 +76,7 @@ export class PrintedHosts<Member extends { readonly name: string }> implements M
     // `kubectl` runs on this machine.
     const copies = control.kind === 'kubernetes' ? [] : listOf(script, data.input);
     const remarks = listOf(
-      `The script checks the host, stops ${name}, renames its old data to ${product.stateDir}.${runId}.old,`,
+      `The script checks the host, stops ${name}, renames its old data to *.old,`,
       `installs the new data, and starts ${name}. It is safe to run it again.`,
       ...data.remarks,
       copies.length > 0 && 'First, copy from this machine to the current directory on that host:',

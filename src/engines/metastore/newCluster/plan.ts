@@ -343,8 +343,7 @@ function describeLivingMajority(made: NewMetaStore): string | undefined {
     );
   return (
     `${names} ${living.length === 1 ? 'is' : 'are'} unreachable from this machine, and ${inflect(living.length, 'forms', 'form')} a majority. ` +
-    'They may still be running and serving other clients, which would continue to use the old registers. ' +
-    'Check from another machine, stop or isolate their processes, ' +
-    'and then confirm that with --old-metastore-destroyed; --yes is not enough.'
+    'They may still serve other clients. Check from another machine, stop or isolate them, ' +
+    'and confirm that with --old-metastore-destroyed.'
   );
 }
