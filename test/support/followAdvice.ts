@@ -10,7 +10,9 @@ import { applySeal } from '../../src/commands/seal/native/apply.ts';
 import { planSeal } from '../../src/commands/seal/native/plan.ts';
 import type { NextCommand } from '../../src/core/commandLine.ts';
 import { logletId, serverId } from '../../src/core/ids.ts';
+import { recordMoment } from '../../src/engines/native/archive/recordMoment.ts';
 import { backupNow } from '../../src/engines/native/backup/backupChains.ts';
+import { backupData } from '../../src/engines/native/backup/backupData.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeReconfigure } from '../../src/engines/native/reconfigure/observe.ts';
 import { observeSeal } from '../../src/engines/native/registers/seal.ts';
@@ -36,9 +38,18 @@ export async function followAdvice(cluster: Cluster, log = LOG): Promise<string[
     if (stranded !== undefined) throw new Error(`${stranded} has no remedy`);
     if (next === null) return verbs;
     verbs.push(next.command.verb);
-    await runCommand(ops, next.command, log);
+    if (next.because === 'ARCHIVE_MISSING') await backUpWithMoment(ops, log);
+    else await runCommand(ops, next.command, log);
   }
   throw new Error(`the advice does not end: ${verbs.join(', ')}`);
+}
+
+/** Saves the entries of a log and a moment, as `backup` does after the chains. */
+export async function backUpWithMoment(cluster: Cluster, log = LOG) {
+  const deps = { cluster, archive: cluster.archive };
+  const saved = await backupData(deps, [log]);
+  await recordMoment({ ...deps, writtenBy: 'test' }, saved);
+  return saved[0];
 }
 
 /** Lists the codes of the findings that ask for attention. */

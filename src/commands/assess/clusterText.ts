@@ -114,7 +114,9 @@ function backupText(assessment: Assessment): string {
       ? 'Backup      INFO  the restored cluster is backed up after the restore'
       : 'Backup      none';
   const age = backup.ageSeconds === null ? '' : `, ${ageText(backup.ageSeconds)} old`;
-  if (findings.some(({ code }) => code === 'ARCHIVE_MISSING' || code === 'CLUSTER_REPLACED'))
+  const isUnarchived =
+    assessment.cluster.engine === 'restate' && findings.some(({ code }) => code === 'ARCHIVE_MISSING');
+  if (isUnarchived || findings.some(({ code }) => code === 'CLUSTER_REPLACED'))
     return `Backup      WARN  version ${backup.lastVersion}${age}; new records are not archived`;
   const behind = backup.behind === null || backup.behind === 0 ? '' : `, ${backup.behind} behind`;
   if (isOnlyMetadataSaved(assessment))

@@ -2,7 +2,7 @@ import type { Cli, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { ignoreDrError, usageError } from '../../core/errors.ts';
+import { DrError, ignoreDrError, usageError } from '../../core/errors.ts';
 import { type ClusterId, logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
@@ -52,6 +52,10 @@ const NO_ENTRIES =
   'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries. To check only the chains, pass --no-data.';
 const NO_MOMENT =
   'This cluster has backed-up entries, but no usable moment, so `restore --to latest` would refuse. Run `vlog-dr backup` to record one.';
+const PUT_BACK = 'Put it back from an earlier version or a replica of the bucket.';
+const DAMAGED_MOMENTS =
+  'No backup replaces a damaged object under moments/. ' +
+  `${PUT_BACK} Otherwise this check fails until \`vlog-dr backups prune --data\` deletes its expired moments.`;
 const LEFTOVER = 'No restore reads this batch, because its contents were stored again in other objects.';
 const SUPERSEDED = 'No recovery needs it, because a later backup of the registers is intact.';
 const NO_RECORDS =
@@ -102,6 +106,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       listEarlierClusters(repository, connection.cluster.clusterId),
     )),
   ].map(({ key, problem }) => `${key}: ${problem}`);
+  problems.push(...(await checkIdentity(connection)));
   const hasObjects = own.logs.some(({ data }) => data?.objects);
   if (
     archive !== undefined &&
@@ -142,11 +147,23 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
       listOf(
         sourcesText({ clusterId: connection.cluster.clusterId, text: describe(own) }, sources, describe),
         ...truncateLines(problems),
+        own.archive?.problems.some(({ key }) => key.startsWith('moments/')) && DAMAGED_MOMENTS,
         depth,
       ).join('\n'),
   );
   return ok ? EXIT.done : EXIT.attention;
 };
+
+/** No backup is written while the repository's identity is unreadable. */
+async function checkIdentity(connection: Connection): Promise<string[]> {
+  try {
+    await requireRepository(connection).snapshots.repositoryId();
+    return [];
+  } catch (error) {
+    if (!(error instanceof DrError && error.code === 'E_BAD_SNAPSHOT')) throw error;
+    return [`${error.message} ${PUT_BACK}`];
+  }
+}
 
 /** The moments of a replaced cluster do not make up for those of the current one, once that has backed up later entries. */
 async function canRestoreLatest(connection: Connection, hasObjects: boolean): Promise<boolean> {

@@ -5,7 +5,11 @@ import type { Assessment } from '../../core/findings/assessment.ts';
 import { findUnrestorable } from '../../core/findings/backups.ts';
 import { type Difference, reportDifferences } from '../../core/findings/differences.ts';
 import type { Finding, FindingCode } from '../../core/findings/finding.ts';
-import { estimateTotalLoss, findArchiveProblems } from '../../core/findings/native/archive.ts';
+import {
+  estimateTotalLoss,
+  findArchiveProblems,
+  reportMissingMoment,
+} from '../../core/findings/native/archive.ts';
 import {
   adviseRestore,
   dropLogFindings,
@@ -25,13 +29,16 @@ import type { LogId } from '../../core/ids.ts';
 import { findSegment } from '../../core/native/chain.ts';
 import { listOutsideChain } from '../../core/native/outsideChain.ts';
 import { judgeRestore } from '../../core/native/restoreStatus.ts';
+import { findUnreadable } from '../../repository/checks/content.ts';
 import { withoutKnownDamage } from '../../repository/checks/knownDamage.ts';
 import { withFollowedCatalogue } from '../../repository/native/catalogue/followed.ts';
 import { withCatalogue } from '../../repository/native/catalogue/store.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
+import { withoutTruncated } from '../../repository/native/data/truncated.ts';
 import type { LogletRef } from '../../repository/native/location.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { Resolver } from '../../repository/native/resolve/resolver.ts';
+import type { Repository } from '../../repository/repository.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { observeReturnedServers } from '../native/observe/returnedServers.ts';
@@ -60,9 +67,8 @@ export async function assessNative(
   given: Cluster,
   { chooseNext = () => null, isRoutine = false, differences }: AssessOptions = {},
 ): Promise<Assessment> {
-  const openView = isRoutine ? withCatalogue : withFollowedCatalogue;
   const reads =
-    given.archive && new WatchedReads(openView(given.archive.repository, given.clock), given.clusterId);
+    given.archive && new WatchedReads(openView(given, given.archive.repository, isRoutine), given.clusterId);
   const cluster =
     reads && given.archive ? { ...given, archive: given.archive.withRepository(reads.view) } : given;
   const [recordBefore, first] = await Promise.all([observeRecord(cluster), judge(cluster)]);
@@ -116,6 +122,17 @@ export async function assessNative(
   // An outdated chain does not say which of the backed-up entries belong to the log.
   const stale = findings.filter(({ code }) => code === 'METASTORE_STALE').flatMap(({ logId }) => logId ?? []);
   for (const logId of stale) data.delete(logId);
+  const hasOwnCuts = archived?.newest !== undefined || archived?.report !== undefined;
+  const cut = hasOwnCuts ? undefined : await findRestoredCut(cluster, stored);
+  // Inherited entries end where the cut does. With more or fewer, the cut no longer describes the backups.
+  const isAtCut = (state.observation.backedUp ?? []).every(({ logId }) => {
+    const end = cut?.logs.find((log) => log.logId === logId)?.end;
+    return end !== undefined && data.get(logId)?.upTo === end;
+  });
+  const newest = cut && isAtCut ? measureCut(cut) : undefined;
+  const hasEntries = [...data.values()].some(({ upTo }) => upTo > 0n);
+  if (isInUse && !isRoutine && archived && hasEntries && !hasOwnCuts && !newest)
+    findings.push(...reportMissingMoment(findings));
   const report = buildReport({
     cluster: { id: cluster.clusterId, name: cluster.name },
     takenAt,
@@ -125,14 +142,6 @@ export async function assessNative(
     data,
     next: chooseNext(state, findings),
   });
-  const hasOwnCuts = archived?.newest !== undefined || archived?.report !== undefined;
-  const cut = hasOwnCuts ? undefined : await findRestoredCut(cluster, stored);
-  // Inherited entries end where the cut does. With more or fewer, the cut no longer describes the backups.
-  const isAtCut = (state.observation.backedUp ?? []).every(({ logId }) => {
-    const end = cut?.logs.find((log) => log.logId === logId)?.end;
-    return end !== undefined && data.get(logId)?.upTo === end;
-  });
-  const newest = cut && isAtCut ? measureCut(cut) : undefined;
   const isUnread = findings.some(({ code }) => code === 'REPOSITORY_UNREACHABLE');
   // Without its register, a log's backups were not compared with its chain.
   const isUnexamined =
@@ -143,6 +152,13 @@ export async function assessNative(
       ? undefined
       : estimateTotalLoss(newest ? { newest } : archived, report.logs, heldLater);
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
+}
+
+/** A follower checks the sizes of the objects, and renews the catalogue, in a task of its own. */
+function openView({ clock, clusterId }: Cluster, repository: Repository, isRoutine: boolean): Repository {
+  if (isRoutine) return withCatalogue(repository, clock);
+  const isUnreadable = async (key: string) => (await findUnreadable(repository, key)) !== undefined;
+  return withFollowedCatalogue(withoutTruncated(repository, clusterId, isUnreadable), clock);
 }
 
 /** Lists the logs with lost positions that the repository has, judging by object names. */

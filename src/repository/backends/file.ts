@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { readdir, realpath, stat, unlink } from 'node:fs/promises';
+import { lstat, readdir, realpath, stat, unlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
@@ -104,6 +104,12 @@ class FileRepository implements Repository {
     } catch (error) {
       if (!isFileError(error, 'ENOENT', 'ENOTDIR', 'EISDIR')) throw fileFailure(`get ${key}`, error);
       await this.#assertExists(`get ${key}`);
+      // A listing shows such a link, so it must not pass for an object that was just deleted.
+      if ((await lstat(this.#pathOf(key)).catch(() => undefined))?.isSymbolicLink())
+        throw new PortError('corrupt', {
+          subject: `get ${key}`,
+          message: 'it is a symbolic link to no file',
+        });
       return undefined;
     }
   }
@@ -116,7 +122,7 @@ class FileRepository implements Repository {
     if (onSize === undefined) return yield* keys;
     yield* mapAhead(keys, PARALLEL_STATS, async (key) => {
       const found = await this.#callIfPresent('read', `stat ${key}`, () => stat(this.#pathOf(key)));
-      if (found !== undefined) onSize(key, [found.size]);
+      onSize(key, [found?.size ?? 0]);
       return key;
     });
   }

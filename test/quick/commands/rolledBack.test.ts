@@ -25,7 +25,7 @@ import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { LOG, payloads, texts } from '../../support/cluster.ts';
-import { followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';
+import { backUpWithMoment, followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';
 import type { Layout } from '../../support/logletKinds.ts';
 import { EVERY_LAYOUT, logEndingIn } from '../../support/logletKinds.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
@@ -44,7 +44,7 @@ async function rolledBack(layout: Layout, repository?: Repository): Promise<Worl
   await world.append('a', 'b');
   const putBack = world.takeCopy();
   await world.append('c', 'd', 'e');
-  await world.backUp();
+  await backUpWithMoment(world.ops);
   expect(await openFindings(world.ops)).toEqual([]);
   putBack();
   return world;

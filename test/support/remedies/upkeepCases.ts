@@ -89,6 +89,15 @@ export const UPKEEP_CASES: readonly NativeCase[] = [
     check: assertRestorable,
   },
   {
+    accident: 'every moment of a scheduled backup is deleted',
+    codes: ['ARCHIVE_MISSING'],
+    cause: async (lab) => {
+      await lab.sandbox.must(0, 'backup');
+      for (const object of await lab.listObjects(/^moments\/.*\.|\.batch$/)) await rm(object);
+    },
+    check: assertRestorable,
+  },
+  {
     accident: 'the batches of a killed follower are damaged',
     codes: ['ARCHIVE_DAMAGED'],
     cause: async (lab) => {

@@ -41,10 +41,11 @@ export const BACKUP_FINDINGS = {
   },
   ARCHIVE_MISSING: {
     severity: 'warning',
-    engines: ['restate'],
+    engines: ['native', 'restate'],
     meaning:
+      'Native: the backups have entries, but no moment. ' +
       'Restate: no follower archives a promoted or restored cluster, although its predecessor was archived.',
-    summary: 'Nothing archives the records of this cluster.',
+    summary: 'This cluster has no archive that a restore could use.',
     remedy: ARCHIVE,
   },
   ARCHIVE_DAMAGED: {

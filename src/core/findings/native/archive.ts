@@ -49,7 +49,7 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
         `${describeUnusable(first)} ${first.problem} ` +
         `No archived moment${range ? ` after ${momentText(range.until)}` : ''} can be restored. ` +
         `${state.isFollowed ? 'The follower' : 'A backup'} uploads the entries again if the LogServers still have them.`,
-      ...(!state.isFollowed && { next: nextCommand('backup') }),
+      ...(!state.isFollowed && !blocksBackup(others) && { next: nextCommand('backup') }),
     });
   if (!isBroken && state.isFollowed && lagSeconds * 1_000 > MAX_LAG_MS)
     found.push({
@@ -60,6 +60,20 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
         'If you have stopped it permanently, run `vlog-dr backup --stop-following`.',
     });
   return found;
+}
+
+/** A backup is no remedy while it would fail for another reason. */
+function blocksBackup(findings: readonly Finding[]): boolean {
+  return findings.some(({ code }) =>
+    ['BACKUP_DIFFERS', 'POSITIONS_REUSED', 'REPOSITORY_UNREACHABLE'].includes(code),
+  );
+}
+
+/** For backups that have entries, but neither a moment nor a restore point. A broken cluster could record none. */
+export function reportMissingMoment(others: readonly Finding[]): Finding[] {
+  if (blocksBackup(others) || others.some((one) => severityOf(one) === 'critical')) return [];
+  const message = 'The backups have entries, but no moment, so `restore --to latest` would refuse.';
+  return [{ code: 'ARCHIVE_MISSING', message, next: nextCommand('backup') }];
 }
 
 /**

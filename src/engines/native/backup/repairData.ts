@@ -8,15 +8,10 @@ import { hideObjects, KnownDamage } from '../../../repository/checks/knownDamage
 import { recordIfDamaged } from '../../../repository/checks/reportDamage.ts';
 import { renewCatalogue } from '../../../repository/native/catalogue/refresh.ts';
 import { withCatalogue } from '../../../repository/native/catalogue/store.ts';
-import { isPossibleSize } from '../../../repository/native/data/compression.ts';
 import { encodeDataObject } from '../../../repository/native/data/dataObject.ts';
-import {
-  allDataPrefix,
-  logletOfKey,
-  objectKey,
-  objectOfKey,
-} from '../../../repository/native/data/format.ts';
+import { logletOfKey, objectKey, objectOfKey } from '../../../repository/native/data/format.ts';
 import type { LogArchive } from '../../../repository/native/data/logArchive.ts';
+import { watchSizes } from '../../../repository/native/data/truncated.ts';
 import { encodeAs } from '../../../repository/native/inheritance/author.ts';
 import type { LogletRef } from '../../../repository/native/location.ts';
 import type { DataOutline } from '../../../repository/native/resolve/dataIndex.ts';
@@ -25,7 +20,6 @@ import type { BrokenNeed } from '../../../repository/native/resolve/resolver.ts'
 import { checkNeeds, Resolver } from '../../../repository/native/resolve/resolver.ts';
 import { isRestoredLoglet } from '../../../repository/native/resolve/restoredLoglets.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import { withMethods } from '../../../system/ports.ts';
 import { collectEntries, readSpan } from '../client/readSpan.ts';
 import { type BackedUpCluster, type DataBackup, readRegisters } from '../cluster.ts';
 
@@ -45,7 +39,7 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
   const deps = { cluster, archive: archive.withRepository(damage.intact) };
   // Unsaved changes would prevent the second `load`.
   await damage.save(clusterId, cluster.clock.now());
-  const sizes = watchSizes(cluster, damage.intact);
+  const sizes = watchArchive(cluster, damage.intact);
   let resolver = new Resolver(sizes.archive, { purpose: 'repair' });
   await resolver.outline();
   if (await sizes.recordDamage()) {
@@ -69,19 +63,13 @@ export async function prepareDataBackup(cluster: BackedUpCluster): Promise<DataB
  * Returns a view of the archive whose listings note the data objects with an impossible size. `recordDamage` reads
  * those objects, and returns whether it has found new damage.
  */
-function watchSizes(
+function watchArchive(
   { archive, clock }: BackedUpCluster,
   view: Repository,
 ): { readonly archive: LogArchive; recordDamage(): Promise<boolean> } {
   const suspects = new Set<string>();
-  const onSize = (key: string, sizes: readonly number[]): void => {
-    const object = objectOfKey(key);
-    if (object && !sizes.some((size) => isPossibleSize(object.sizeBytes, size))) suspects.add(key);
-  };
-  const list: Repository['list'] = (prefix, range) =>
-    view.list(prefix, prefix.startsWith(allDataPrefix(archive.clusterId)) ? { ...range, onSize } : range);
   return {
-    archive: archive.withRepository(withMethods(view, { list })),
+    archive: archive.withRepository(watchSizes(view, archive.clusterId, suspects)),
     recordDamage: async () => (await recordIfDamaged(clock, archive.repository, [...suspects])).length > 0,
   };
 }
@@ -105,7 +93,7 @@ export async function preparePointBackup(
   const { archive, clock } = cluster;
   const openView = (): LogArchive =>
     archive.withRepository(withCatalogue(archive.repository, clock, HOUR_MS));
-  const sizes = watchSizes(cluster, archive.repository);
+  const sizes = watchArchive(cluster, archive.repository);
   const isUsable = occasion === 'scheduled' || (await renewCatalogue(cluster, sizes.archive, false));
   await sizes.recordDamage();
   return await prepareDataBackup(isUsable ? { ...cluster, archive: openView() } : cluster);

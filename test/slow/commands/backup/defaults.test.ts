@@ -1,4 +1,4 @@
-import { rename, rm, writeFile } from 'node:fs/promises';
+import { readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
@@ -73,9 +73,35 @@ async function expectLostMomentsReported(sandbox: CliSandbox): Promise<void> {
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain(
     '`restore --to latest` would refuse',
   );
+  expect(await sandbox.here(3, ['assess'])).toMatch(/ARCHIVE_MISSING.*^Next: `vlog-dr backup[` ]/ms);
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'backups', 'verify');
+  await sandbox.must(0, 'assess');
 }
+
+test.each([
+  ['is empty', (path) => writeFile(path, '')],
+  ['is a link to nothing', (path) => rm(path).then(() => symlink('/nonexistent', path))],
+])('an object of entries that %s fails both checks until the next backup', async (_, damage) => {
+  const { sandbox } = await start();
+  await sandbox.must(0, 'backup');
+  const repository = `${sandbox.dir}.repo`;
+  const name = (await readdir(repository, { recursive: true })).find((one) => one.endsWith('.entries'));
+  await damage(join(repository, name));
+  expect(await sandbox.here(3, ['assess'])).toContain('ARCHIVE_DAMAGED');
+  await sandbox.must(3, 'backups', 'verify');
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'backups', 'verify');
+  await sandbox.must(0, 'assess');
+  await sandbox.must(0, 'backups', 'test-restore');
+});
+
+test('a check fails if no backup can be written, because repository.json is damaged', async () => {
+  const { sandbox, overwrite } = await start();
+  await sandbox.must(0, 'backup');
+  await overwrite(/repository\.json$/);
+  expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toMatch(/repository\.json.*Put it back/);
+});
 
 test('a check fails if the entries are backed up, but every moment is gone', async () => {
   const { sandbox } = await start();
