@@ -38,7 +38,6 @@ import { withoutTruncated } from '../../repository/native/data/truncated.ts';
 import type { LogletRef } from '../../repository/native/location.ts';
 import { viewWithBatches } from '../../repository/native/moments/batchedEntries.ts';
 import { Resolver } from '../../repository/native/resolve/resolver.ts';
-import type { Repository } from '../../repository/repository.ts';
 import type { Cluster } from '../native/cluster.ts';
 import { judge } from '../native/observe/clusterState.ts';
 import { observeReturnedServers } from '../native/observe/returnedServers.ts';
@@ -67,8 +66,9 @@ export async function assessNative(
   given: Cluster,
   { chooseNext = () => null, isRoutine = false, differences }: AssessOptions = {},
 ): Promise<Assessment> {
+  const openView = isRoutine ? withCatalogue : withFollowedCatalogue;
   const reads =
-    given.archive && new WatchedReads(openView(given, given.archive.repository, isRoutine), given.clusterId);
+    given.archive && new WatchedReads(openView(given.archive.repository, given.clock), given.clusterId);
   const cluster =
     reads && given.archive ? { ...given, archive: given.archive.withRepository(reads.view) } : given;
   const [recordBefore, first] = await Promise.all([observeRecord(cluster), judge(cluster)]);
@@ -91,12 +91,14 @@ export async function assessNative(
   const opened = withUnopenedLogs(second.state, adviseRestore(confirmed, restorable));
   const { state, findings: found } = withRestoreStatus(opened, status);
   const takenAt = cluster.clock.now();
-  const point = await newestPoint(repository, cluster.clusterId, takenAt);
-  const archived = await observeArchive(cluster, point.restorePoint, { isRoutine });
+  // A follower checks the sizes in a task of its own.
+  const intact = isRoutine ? cluster : hideTruncated(cluster);
+  const point = await newestPoint(intact.archive?.repository, cluster.clusterId, takenAt);
+  const archived = await observeArchive(intact, point.restorePoint, { isRoutine });
   const isInUse = !running && state.observation.registers.length > 0;
   const [{ standings: data, heldLater }, tested, restore = [], replaced = [], sameNamed = []] =
     await Promise.all([
-      assessData(cluster, state, archived?.batched ?? []),
+      assessData(intact, state, archived?.batched ?? []),
       lastTestRestore(repository, cluster.clusterId, takenAt),
       // An unreachable repository is reported as a separate finding.
       running ? [] : ignorePortError(() => assessRestore(cluster, state)),
@@ -154,11 +156,15 @@ export async function assessNative(
   return { ...report, ...point, ...tested, ...omitUndefined({ archive: archived?.report, ifAllLost }) };
 }
 
-/** A follower checks the sizes of the objects, and renews the catalogue, in a task of its own. */
-function openView({ clock, clusterId }: Cluster, repository: Repository, isRoutine: boolean): Repository {
-  if (isRoutine) return withCatalogue(repository, clock);
-  const isUnreadable = async (key: string) => (await findUnreadable(repository, key)) !== undefined;
-  return withFollowedCatalogue(withoutTruncated(repository, clusterId, isUnreadable), clock);
+/** The name of a truncated object still shows which positions were committed, so this view is only for the backups' health. */
+function hideTruncated(cluster: Cluster): Cluster {
+  const { archive, clusterId } = cluster;
+  if (archive === undefined) return cluster;
+  const isUnreadable = async (key: string) => (await findUnreadable(archive.repository, key)) !== undefined;
+  return {
+    ...cluster,
+    archive: archive.withRepository(withoutTruncated(archive.repository, clusterId, isUnreadable)),
+  };
 }
 
 /** Lists the logs with lost positions that the repository has, judging by object names. */
