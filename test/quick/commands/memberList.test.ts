@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
+import { toStoreRecord } from '../../../src/engines/metastore/memberList/compare.ts';
 import { toMemberList } from '../../../src/engines/metastore/memberList/etcd.ts';
 import { locateMembers } from '../../../src/engines/metastore/memberList/zookeeper.ts';
+import { listUnknownVoters } from '../../../src/engines/metastore/unlistedMembers.ts';
 import type { ListedMember } from '../../../src/log/metastore/etcd/gateway.ts';
 import { formatServer } from '../../../src/log/zookeeper/address.ts';
 
@@ -118,6 +120,34 @@ describe('the members of ZooKeeper', () => {
       unconfigured: ['server.3 (fd00::3)'],
       voters: [{ isConfigured: true }, { isConfigured: true }, { isConfigured: false }],
     });
+  });
+
+  test('are recorded as unknown once a name has passed to another host', async () => {
+    const config = [1, 2, 3].map((id) => `server.${id}=zk${id}:2888:3888:participant`).join('\n');
+    const url = 'zk://10.0.0.1,10.0.0.2,10.0.0.3/p';
+    const record = async (ids, previous) => {
+      const ask = async ({ host }) => {
+        if (ids[host] === undefined) throw new PortError('unavailable', { subject: 'zk', message: 'down' });
+        return { myid: ids[host], config, ip: host === 'zk3' ? '10.0.0.6' : host };
+      };
+      const list = await locateMembers(url, ask, [1, 2, 3]);
+      return toStoreRecord({ kind: 'zookeeper', addresses: [] }, list, {
+        previous,
+        former: undefined,
+        now: 0,
+      });
+    };
+    const before = await record({ '10.0.0.1': 1, '10.0.0.2': 2, '10.0.0.3': 3 }, undefined);
+    const after = await record({ '10.0.0.1': 1, '10.0.0.2': 2, zk3: 3 }, before);
+    const metaStore = {
+      kind: 'zookeeper',
+      url,
+      members: [{ name: 'zk3', address: '10.0.0.3:2181', host: 'zk3' }],
+    };
+    expect(listUnknownVoters({ metaStore, record: before }, [])).toEqual([]);
+    expect(listUnknownVoters({ metaStore, record: after }, [])).toMatchObject([
+      { name: 'server.3', address: '10.0.0.6' },
+    ]);
   });
 
   test('exclude the servers that the URL still lists after they were removed', async () => {

@@ -20,7 +20,8 @@ export interface ExpectedVoters {
 export function describeSurplus(members: number): string {
   return (
     `but the configuration has ${members} members. Give every host a server.N line for each member, ` +
-    'or remove the former members from metaStore.url and metaStore.members'
+    'or remove the former members from metaStore.url and metaStore.members. With dynamic reconfiguration, copy the ' +
+    'newest dynamicConfigFile to every host under the same name, and set that in zoo.cfg, because the name holds its version'
   );
 }
 
@@ -32,15 +33,21 @@ export function describeSurplus(members: number): string {
  * With `reconfigEnabled`, a host that has missed a change adopts the newer list from such a voter as soon as it starts.
  * The two may then form a majority, so the script of the next host would refuse too late.
  */
-export function checkVoters({ addresses, aliases, members, others }: ExpectedVoters): string[] {
+export function checkVoters(
+  { addresses, aliases, members, others }: ExpectedVoters,
+  ownId: number | undefined,
+): string[] {
   return [
     'dynamic=; [ ! -r "$config" ] || dynamic=$(setting dynamicConfigFile)',
     '[ -z "$dynamic" ] || [ ! -e "$dynamic" ] || [ -r "$dynamic" ] || fail "cannot read $dynamic"',
     'voters() { cat "$config" "$dynamic" 2>/dev/null | tr -d " \\r" | grep "^server[.]" | grep -v :observer || :; }',
     'names() { for name; do echo "$name"; getent ahosts "$name" 2>/dev/null | cut -d" " -f1; done; }',
     `hosts() { names "$(echo "$1" | sed -E 's/^[^=]*=\\[?//; s/]?:[0-9]+:[0-9]+([:;|].*)?$//')" | sort -u; }`,
+    // Debian resolves a host's own name to 127.0.1.1.
+    `own=${ownId ?? '$(cat "$data/myid" 2>/dev/null | tr -dc 0-9)'}`,
+    'is_own() { case $1 in server.$own=*) hosts "$1" | grep -q "^127[.]";; *) false;; esac; }',
     'except() { known=$(echo 0.0.0.0; echo ::; names "$@"); ' +
-      'voters | while read -r line; do hosts "$line" | grep -qxF "$known" || echo "$line" "($(echo $(hosts "$line")))"; done; }',
+      'voters | while read -r line; do is_own "$line" || hosts "$line" | grep -qxF "$known" || echo "$line" "($(echo $(hosts "$line")))"; done; }',
     `unknown=$(except ${scriptText([...addresses, ...aliases])})`,
     'count=$(voters | wc -l)',
     `[ $count -le ${members + others} ] || unknown=\${unknown:-$(voters)}`,

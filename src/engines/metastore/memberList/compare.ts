@@ -120,7 +120,7 @@ export function describeStillRunning({ kind, addresses }: RecordedStore): Differ
   return { subject: 'store', message };
 }
 
-/** A voter that the configuration has ever listed stays known, because the operator may have removed it after its loss. */
+/** A voter that the configuration has ever listed stays known, because the operator may have removed it after its loss. One that still runs was not lost. */
 export function toStoreRecord(
   store: RecordedStore,
   list: MemberList,
@@ -152,9 +152,9 @@ export function toStoreRecord(
     revisions: { ...same?.revisions, ...revisions },
     ...omitUndefined({ term }),
     voters: [
-      ...voters.map(({ isConfigured, ...voter }) => ({
+      ...voters.map(({ isConfigured, isRunning, ...voter }) => ({
         ...voter,
-        wasConfigured: isConfigured || known.some(({ address }) => address === voter.address),
+        wasConfigured: isConfigured || (!isRunning && known.some(({ address }) => address === voter.address)),
       })),
       ...listDropped(previous, list),
     ],

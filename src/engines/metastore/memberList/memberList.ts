@@ -38,7 +38,12 @@ export interface MemberList<Member = object> {
   readonly identity: string;
   /** The client addresses of the members in `settings`, as URLs. */
   readonly addresses: readonly string[];
-  readonly voters: readonly (Voter & { readonly isConfigured: boolean; readonly id?: string })[];
+  /** `isRunning` is set for a ZooKeeper voter that answers at an address which the configuration lacks. */
+  readonly voters: readonly (Voter & {
+    readonly isConfigured: boolean;
+    readonly isRunning?: true;
+    readonly id?: string;
+  })[];
   /** etcd: whether a configured member is not among the voters. */
   readonly lacksMembers?: boolean;
   /** As in `StoreRecord`. It is absent if etcd has no leader, or does not report it to this user. */

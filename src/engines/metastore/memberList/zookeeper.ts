@@ -1,3 +1,4 @@
+import { lookup } from 'node:dns/promises';
 import type { ZooKeeperMetaStoreConfig } from '../../../config/config.ts';
 import { listZooKeeperMembers } from '../../../config/zookeeperMetaStore.ts';
 import { attempt, isPortError } from '../../../core/errors.ts';
@@ -25,6 +26,8 @@ export interface ServerReply {
   /** A server keeps publishing the lines of its last snapshot, so those in its settings may be newer. */
   readonly settings?: string;
   readonly zxid?: bigint;
+  /** The address to which the server's name leads from this machine. */
+  readonly ip?: string | undefined;
 }
 
 interface Participant {
@@ -54,6 +57,7 @@ export function readZooKeeperMembers(
       return {
         myid,
         settings,
+        ip: (await lookup(server.host).catch(() => undefined))?.address,
         config: stored?.data.toString() ?? '',
         ...(status.state === 'serving' && { zxid: status.zxid }),
       };
@@ -106,6 +110,8 @@ export async function locateMembers(
   const remaining = participants.filter(({ myid }) => !configured.includes(myid));
   const omitted: Participant[] = [];
   const unlocated: Participant[] = [];
+  /** The unconfigured voters that answer. A name may lead to the old host elsewhere, so one that has moved gets its IP address. */
+  const running = new Map<number, string>();
   for (const participant of remaining) {
     const { myid, host, clientPort = address.servers[0]?.port ?? 0 } = participant;
     const server = { host, port: clientPort };
@@ -113,6 +119,7 @@ export async function locateMembers(
     const isLocated = !isPortError(reply) && reply.config !== '' && reply.myid === myid;
     if (isLocated || isIdentified) omitted.push(participant);
     if (isLocated) {
+      running.set(myid, (ids.includes(myid) && reply.ip) || host);
       // The participant has moved if an unreachable address has its id.
       const former = found.findIndex((one, at) => one.myid === undefined && ids[at] === myid);
       found[former < 0 ? found.length : former] = { server, myid };
@@ -144,7 +151,11 @@ export async function locateMembers(
         return zxid === undefined ? [] : [[formatServer(server), String(zxid)]];
       }),
     ),
-    voters: participants.map((one) => ({ ...toVoter(one), isConfigured: configured.includes(one.myid) })),
+    voters: participants.map((one) => ({
+      ...toVoter({ ...one, host: running.get(one.myid) ?? one.host }),
+      isConfigured: configured.includes(one.myid),
+      ...(running.has(one.myid) && { isRunning: true as const }),
+    })),
   };
 }
 

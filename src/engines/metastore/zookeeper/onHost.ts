@@ -73,7 +73,7 @@ function checkSettings(
     myid !== undefined &&
       `! ${HAS_ID} || [ "$(tr -dc 0-9 <"$data/myid")" -eq ${myid} ] || ` +
         `fail "this is not the host of ${name}, because $data/myid does not say ${myid}"`,
-    ...(known === undefined ? [] : checkVoters(expectVoters(known))),
+    ...(known === undefined ? [] : checkVoters(expectVoters(known), myid)),
   );
 }
 

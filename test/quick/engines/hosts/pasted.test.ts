@@ -24,7 +24,10 @@ beforeEach(async () => {
     'bin/systemctl',
     '#!/bin/sh\ncase "$*" in "show meta") cat @/unit;; stop*) touch @/stopped;; esac',
   );
-  await put('bin/getent', '#!/bin/sh\n[ $2 != localhost ] || echo 127.0.0.1 STREAM localhost');
+  await put(
+    'bin/getent',
+    '#!/bin/sh\ncase $2 in localhost) echo 127.0.0.1 STREAM;; debian) echo 127.0.1.1 STREAM;; esac',
+  );
   await put('zoo.cfg', 'dataDir=@/data\nserver.1=m1:2888:3888\nserver.2=m2:2888:3888\n');
 });
 afterEach(() => rm(dir, { recursive: true }));
@@ -111,6 +114,8 @@ describe.runIf(process.platform === 'linux')('the script for an operator', () =>
     ['1=m1.invalid 2=m2.invalid 3=localhost', false],
     ['1=m1.invalid 2=moved 3=127.0.0.1', true],
     ['1=0.0.0.0 2=moved 3=127.0.0.1', true],
+    ['1=debian 2=m2.invalid 3=127.0.0.1', false],
+    ['1=m1.invalid 2=debian 3=127.0.0.1', true],
     ['7=a 8=b 9=c', true],
     ['1=0.0.0.0 2=m2.invalid 3=127.0.0.1', false],
     ['1=m1.invalid 2=m2.invalid 3=127.0.0.1 4=added', true],
