@@ -18,6 +18,7 @@ import { appendExport } from '../../engines/native/client/appendExport.ts';
 import {
   abortable,
   appendAll,
+  markPauses,
   splitLines,
   untilInterrupted,
   withoutByteOrderMark,
@@ -47,7 +48,10 @@ export const logAppendCommand: Command<App, 'log append'> = async (app, [name = 
     ? await appendExport(log, stdin.chunks, { spool: app.openSpool(), signal })
     : await appendAll(
         log,
-        untilInterrupted(splitLines(withoutByteOrderMark(abortable(stdin.chunks, signal))), signal),
+        untilInterrupted(
+          splitLines(markPauses(withoutByteOrderMark(abortable(stdin.chunks, signal)), app.clock)),
+          signal,
+        ),
       );
   app.out.result({ logId: name, ...appended }, () => {
     const where = appended.ranges.map(describeRange).join(', ');

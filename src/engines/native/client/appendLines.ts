@@ -5,6 +5,7 @@ import { LIMITS } from '../../../core/limits.ts';
 import { plural } from '../../../core/text.ts';
 import type { AppendResult } from '../../../log/client/appendQueue.ts';
 import type { VirtualLog } from '../../../log/client/virtualLog.ts';
+import type { Clock } from '../../../system/ports.ts';
 import { orInterrupted } from '../../../system/retry.ts';
 
 export interface AppendedLines {
@@ -16,6 +17,31 @@ export interface AppendedLines {
 
 const BATCH_ENTRIES = 1_000;
 const BATCH_BYTES = 1024 * 1024;
+const PAUSE_MS = 100;
+/** Stands among the chunks and the lines for a pause of the input, which ends a batch. It is compared by identity. */
+const PAUSE = new Uint8Array();
+
+/** Marks each time that the command has waited long for its input, so that the lines of a slow pipe are not held back. */
+export async function* markPauses(
+  chunks: AsyncIterable<Uint8Array>,
+  clock: Clock,
+): AsyncGenerator<Uint8Array> {
+  const reading = chunks[Symbol.asyncIterator]();
+  let waitedMs = 0;
+  for (;;) {
+    const [next, began, timer] = [reading.next(), clock.now(), new AbortController()];
+    const paused = clock.sleep(Math.max(0, PAUSE_MS - waitedMs), timer.signal).then(
+      () => PAUSE,
+      () => undefined,
+    );
+    const isPaused = (await Promise.race([next, paused]).finally(() => timer.abort())) === PAUSE;
+    waitedMs = isPaused ? 0 : waitedMs + clock.now() - began;
+    if (isPaused) yield PAUSE;
+    const { done, value } = await next;
+    if (done === true) return;
+    yield value;
+  }
+}
 
 /** Appends one entry for each payload, in order. Stops at the first batch that is not fully acknowledged. */
 export async function appendAll(
@@ -64,12 +90,14 @@ async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
   let number = 0;
   try {
     for await (const payload of payloads) {
-      number += 1;
-      if (payload.length > LIMITS.entryBytes) throw refused(describeOversized(number, payload));
-      batch.push(payload);
-      bytes += payload.length;
-      if (batch.length < BATCH_ENTRIES && bytes < BATCH_BYTES) continue;
-      yield batch;
+      if (payload !== PAUSE) {
+        number += 1;
+        if (payload.length > LIMITS.entryBytes) throw refused(describeOversized(number, payload));
+        batch.push(payload);
+        bytes += payload.length;
+        if (batch.length < BATCH_ENTRIES && bytes < BATCH_BYTES) continue;
+      }
+      if (batch.length > 0) yield batch;
       batch = [];
       bytes = 0;
     }
@@ -150,6 +178,7 @@ export async function* scanLines(
   const takeLine = (): Uint8Array =>
     isReused ? held.subarray(0, length) : Buffer.from(held.subarray(0, length));
   for await (const chunk of chunks) {
+    if (chunk === PAUSE) yield PAUSE;
     let start = 0;
     for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
       if (length > 0) hold(chunk.subarray(start, end));
@@ -180,7 +209,7 @@ export async function* untilInterrupted(
     for await (const line of lines) {
       signal.throwIfAborted();
       yield line;
-      taken += 1;
+      if (line !== PAUSE) taken += 1;
     }
   } catch (error) {
     if (!signal.aborted) throw error;
