@@ -129,4 +129,3 @@ afterwards:
   - Stop any old members that return. They cannot change a log, but clients could read old chains from them.
   - when: { metaStoreKind: zookeeper }
     text: An old member may rejoin once its old data has been moved aside.
-  - Run `vlog-dr place` to see which failures the new members can survive.

@@ -217,9 +217,8 @@ async function proposed(
   const [first] = playbook.steps;
   const asksFirst = first?.do === 'decide' && holds(first.when ?? {}, { assessment, ...NO_ANSWERS });
   // The states that such a question shows, and the summary above it, already give the reasons.
-  runner.say(
-    proposalText(asksFirst && first.show && !app.out.isVerbose ? { ...proposal, because: [] } : proposal),
-  );
+  const isBrief = asksFirst && first.show !== undefined && !app.out.isVerbose;
+  runner.say(isBrief ? `Proposed: ${proposal.title}` : proposalText(proposal));
   const start = (chosen: Guide['options']) =>
     startPlaybook(app, chosen, { runner, playbooks, playbook, isProposed: true });
   if (asksFirst) return await start(options);

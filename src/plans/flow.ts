@@ -53,6 +53,8 @@ export interface PlanApp<Connection> extends Cli, Files {
 export interface ApplyResult extends OpenTasks, Service {
   readonly results: object;
   readonly text: string;
+  /** Replaces `text` in a playbook, which reports the state of the logs itself. */
+  readonly briefText?: string | undefined;
   /** The suggested next command. The default is `assess`. */
   readonly next?: Advice | undefined;
   /** Present if the run has learned more about its effects than the plan knew. */
@@ -341,7 +343,8 @@ export async function runPlan<P extends Plan, Connection>(
     steps,
     ...applied.results,
   };
-  return { document, ...textAfter(applied, saved.evidence), effects, tasks, restartFaults, exit };
+  const shown = { ...applied, text: (app.isLed && applied.briefText) || applied.text };
+  return { document, ...textAfter(shown, saved.evidence), effects, tasks, restartFaults, exit };
 }
 
 /**

@@ -48,7 +48,7 @@ export const forceNewClusterCommand: Command<App, 'force-new-cluster'> = async (
     metaStoreTraits(config.metaStore.kind).isReplicated ? readStoreRecord(connection) : undefined,
   ]);
   const request = parseRequest(options, admin);
-  const stage = app.reporter.stage('inspecting copies of the surviving data');
+  const stage = app.reporter.stage('reading the surviving data');
   const given = survivorsIn(app, options);
   const checked = { ...extra, ...parseCheckTime(options) };
   const known = { metaStore: config.metaStore, record };

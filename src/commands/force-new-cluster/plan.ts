@@ -47,10 +47,12 @@ export const forceNewClusterKind: NativePlanKind<ForceNewClusterPlan> = {
     const forced = await runProcedure(forceNewClusterSteps(plan), input);
     const { logs: results, members: health, moved, durationMs } = forced;
     const isWhole = results.every((log) => log.verdict === 'proven' && log.writable);
+    const copies = await admin.describeCopies();
     return {
       results: { results, health, moved, durationMs },
       ...judgeService(plan.rebuild, results),
-      text: listOf(forcedText(plan, forced), await admin.describeCopies()).join('\n'),
+      text: listOf(forcedText(plan, forced), copies).join('\n'),
+      briefText: isWhole ? listOf(forcedText(plan, forced, true), copies).join('\n') : undefined,
       tasks: listTasks(plan),
       restartFaults: listUrgentTasks(plan),
       next: '`vlog-dr verify`, and `vlog-dr fence` when unreachable LogServers return.',

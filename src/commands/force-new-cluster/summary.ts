@@ -25,7 +25,8 @@ export function summarizeNewCluster(plan: ForceNewClusterPlan): PlanSummary {
   const situation = listOf(
     `Plan: build a new ${store} ${source}.`,
     ...summarizeMembers(plan.members),
-    ...summarizeHosts(plan),
+    // An assumption says so if no host was inspected.
+    ...(plan.hosts?.every(({ state }) => state === 'unchecked') ? [] : summarizeHosts(plan)),
     plan.rebuild.servers.some(({ state }) => state !== 'answered') && brief.situation.at(-1),
   );
   const doubts = [...brief.doubts, ...listHostAssumptions(plan).map(toAssumed)];

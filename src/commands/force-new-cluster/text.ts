@@ -132,19 +132,19 @@ export interface ForcedCluster {
 }
 
 /** Formats the result of the run. */
-export function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster): string {
+export function forcedText(plan: ForceNewClusterPlan, result: ForcedCluster, isBrief = false): string {
   const moved = result.moved.filter(({ movedTo }) => movedTo !== undefined);
   const { product } = metaStoreTraits(plan.engine);
   const seconds = (result.durationMs / 1000).toFixed(1);
   const wasServing = plan.start === 'running' && result.logs.length === 0;
   return [
     `${plan.cluster.name} has ${wasServing ? 'these MetaStore members' : 'a MetaStore again'}, after ${seconds} s` +
-      `${result.logs.length === 0 ? '' : `, as generation ${describeGeneration(plan.rebuild.generation)}`}.`,
+      `${result.logs.length === 0 || isBrief ? '' : `, as generation ${describeGeneration(plan.rebuild.generation)}`}.`,
     ...listOf(
-      result.members.length > 0 &&
+      result.members.some(({ state }) => !isBrief || state !== 'serves') &&
         `Members: ${result.members.map(({ name, state }) => `${name} ${state}`).join(', ')}`,
     ),
-    ...resultLines(plan.rebuild, result.logs),
+    ...(isBrief ? [] : resultLines(plan.rebuild, result.logs)),
     ...moved.map(
       ({ name, movedTo }) =>
         `The old data of ${name} is kept in ${movedTo}; never start ${product} on it again.`,
