@@ -89,13 +89,10 @@ export async function inquirerAsker(io: {
     }
   };
 
-  let shownKeys = '';
   const line = async (question: GuidedQuestion): Promise<string | Navigation> => {
     const help = question.kind === 'typed' ? '? shows the whole plan' : '? explains';
     const keys = `  (${help}${question.canGoBack ? ', < goes back' : ''}, Ctrl-C stops: you can resume later)\n`;
-    // Each consent and confirmation of a run has the same keys.
-    if (keys !== shownKeys || question.kind !== 'typed') terminal.write(keys);
-    shownKeys = keys;
+    terminal.write(keys);
     const typed = (await text(fitted(question.message, narrower))).trim();
     if (typed === '?') return 'explain';
     if (typed === '<' && question.canGoBack) return 'back';

@@ -1,8 +1,23 @@
-import { ArchivedObject, isPortError, type PortError, reasonOf, UnknownVersion } from '../../core/errors.ts';
+import { posix } from 'node:path';
+import { nextCommand } from '../../core/commandLine.ts';
+import {
+  ArchivedObject,
+  ignorePortError,
+  isPortError,
+  type PortError,
+  reasonOf,
+  UnknownVersion,
+} from '../../core/errors.ts';
 import { reportUnreadableRepository } from '../../core/findings/backups.ts';
 import type { Finding } from '../../core/findings/finding.ts';
+import { findUnreadable } from '../../repository/checks/content.ts';
+import type { CheckedCluster } from '../../repository/checks/documents.ts';
+import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import type { Repository } from '../../repository/repository.ts';
 import { withMethods } from '../../system/ports.ts';
+
+const DATA_PREFIX = /^(?:restate-(?:bases|records)|clusters\/[^/]+\/data)\//;
+const DATA_OBJECT = /\.(?:chunk|records|entries)$/;
 
 /**
  * An assessment continues if a read of the repository fails. This view records such a failure, so that the
@@ -12,16 +27,27 @@ export class WatchedReads {
   readonly view: Repository;
   readonly #cluster: string;
   #failure: PortError | undefined;
+  /** The objects that a listing has shown to be empty, or that a read has found damaged. */
+  readonly #suspects = new Set<string>();
 
   /** `cluster` is the id or the fingerprint that the keys of the assessed cluster contain. */
   constructor(repository: Repository, cluster: string) {
     this.#cluster = cluster;
     const record = (key: string, error: unknown): never => this.#record(key, error);
+    const suspects = this.#suspects;
     this.view = withMethods(repository, {
       get: (key) => repository.get(key).catch((error: unknown) => record(key, error)),
+      onDamage: async (key, problem) => {
+        suspects.add(key);
+        await repository.onDamage?.(key, problem);
+      },
       async *list(prefix, range) {
+        const onSize = (key: string, sizes: readonly number[]): void => {
+          if (DATA_OBJECT.test(key) && sizes.every((size) => size <= 0)) suspects.add(key);
+          range?.onSize?.(key, sizes);
+        };
         try {
-          yield* repository.list(prefix, range);
+          yield* repository.list(prefix, DATA_PREFIX.test(prefix) ? { ...range, onSize } : range);
         } catch (error) {
           record(prefix, error);
         }
@@ -35,6 +61,28 @@ export class WatchedReads {
       return [];
     const detail = `${reasonOf(this.#failure)} Some of the backups were not examined.`;
     return [reportUnreadableRepository(this.view.url, detail)];
+  }
+
+  /** Returns a finding for damage that is not recorded yet. The other findings account for recorded damage. */
+  async reportDamage(cluster: CheckedCluster | undefined, findings: readonly Finding[]): Promise<Finding[]> {
+    if (this.#suspects.size === 0 || cluster === undefined) return [];
+    if (findings.some(({ code }) => code === 'ARCHIVE_DAMAGED')) return [];
+    const found = await ignorePortError(() => this.#findNewDamage(cluster));
+    if (found === undefined) return [];
+    const message = `${found} is damaged, so the backups that need it cannot be restored.`;
+    return [{ code: 'ARCHIVE_DAMAGED', message, next: nextCommand('backup') }];
+  }
+
+  async #findNewDamage(cluster: CheckedCluster): Promise<string | undefined> {
+    const { problems } = await KnownDamage.read(this.view, cluster);
+    // An inherited object has the same name in each cluster.
+    const known = new Set(problems.map(({ key }) => posix.basename(key)));
+    for (const key of [...this.#suspects])
+      if (!known.has(posix.basename(key)) && (await findUnreadable(this.view, key)) !== undefined) {
+        await this.view.onDamage?.(key, 'It cannot be read.');
+        return key;
+      }
+    return undefined;
   }
 
   #record(key: string, error: unknown): never {

@@ -121,6 +121,7 @@ export async function assessNative(
   ];
   findings.push(...(reads?.report(findings) ?? []));
   findings.push(...findArchiveProblems(archived, findings));
+  findings.push(...((await reads?.reportDamage(cluster.clusterId, findings)) ?? []));
   // An outdated chain does not say which of the backed-up entries belong to the log.
   const stale = findings.filter(({ code }) => code === 'METASTORE_STALE').flatMap(({ logId }) => logId ?? []);
   for (const logId of stale) data.delete(logId);

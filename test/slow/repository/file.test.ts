@@ -50,7 +50,7 @@ describe('the file repository', () => {
     const repository = await openFileRepository(url);
     // This directory can be opened and has the size 0, but reading it fails.
     await symlink('/proc', join(dir, 'k'));
-    expect(await repository.get('k')).toBeUndefined();
+    await expect(repository.get('k')).rejects.toMatchObject({ failure: 'corrupt' });
   });
 
   test('leaves no temporary file behind', async () => {

@@ -156,7 +156,8 @@ export async function assessOnce(
   });
   const revised = await withRepository(context, { observation, findings: checked, successor });
   const differences = (await given.differences) ?? [];
-  const findings = withDifferences([...revised, ...(reads?.report(revised) ?? [])], differences);
+  const damaged = (await reads?.reportDamage(given.fingerprint, revised)) ?? [];
+  const findings = withDifferences([...revised, ...damaged, ...(reads?.report(revised) ?? [])], differences);
   const isUnusable =
     store.state !== 'serves' && isStoreHidden({ ...state, storeAccessFailure: store.accessFailure });
   // If the nodes know no log, only the repository can show whether to rebuild or to restore.

@@ -69,7 +69,7 @@ function watchArchive(
 ): { readonly archive: LogArchive; recordDamage(): Promise<boolean> } {
   const suspects = new Set<string>();
   return {
-    archive: archive.withRepository(watchSizes(view, archive.clusterId, suspects)),
+    archive: archive.withRepository(watchSizes(view, archive.clusterId, (key) => suspects.add(key))),
     recordDamage: async () => (await recordIfDamaged(clock, archive.repository, [...suspects])).length > 0,
   };
 }

@@ -1,15 +1,20 @@
+import { posix } from 'node:path';
 import type { ClusterId } from '../../../core/ids.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { Repository } from '../../repository.ts';
 import { isPossibleSize } from './compression.ts';
 import { allDataPrefix, objectOfKey } from './format.ts';
 
-/** Returns a view whose listings add the data objects with an impossible size to `suspects`. */
-export function watchSizes(repository: Repository, clusterId: ClusterId, suspects: Set<string>): Repository {
+/** Returns a view whose listings report the data objects with an impossible size. */
+export function watchSizes(
+  repository: Repository,
+  clusterId: ClusterId,
+  onSuspect: (key: string) => void,
+): Repository {
   const list: Repository['list'] = (prefix, options) => {
     const onSize = (key: string, sizes: readonly number[]): void => {
       const object = objectOfKey(key);
-      if (object && !sizes.some((size) => isPossibleSize(object.sizeBytes, size))) suspects.add(key);
+      if (object && !sizes.some((size) => isPossibleSize(object.sizeBytes, size))) onSuspect(key);
       options?.onSize?.(key, sizes);
     };
     return repository.list(
@@ -26,13 +31,15 @@ export function withoutTruncated(
   clusterId: ClusterId,
   isUnreadable: (key: string) => Promise<boolean>,
 ): Repository {
-  const suspects = new Set<string>();
+  const names = new Set<string>();
   const verdicts = new Map<string, Promise<boolean>>();
-  const watched = watchSizes(repository, clusterId, suspects);
+  const watched = watchSizes(repository, clusterId, (key) => names.add(posix.basename(key)));
   return withMethods(repository, {
     async *list(prefix, options) {
       for await (const key of watched.list(prefix, options)) {
-        if (suspects.has(key) && !verdicts.has(key)) verdicts.set(key, isUnreadable(key));
+        // A listing reports the size of an inherited object under the key of its holder, which has the same name.
+        const isSuspect = names.has(posix.basename(key));
+        if (isSuspect && !verdicts.has(key)) verdicts.set(key, isUnreadable(key));
         if (!(verdicts.has(key) && (await verdicts.get(key)))) yield key;
       }
     },

@@ -64,6 +64,14 @@ test('without any option, a backup of two busy logs brings back every earlier en
   await sandbox.here(0, ['log', 'append', '1'], 'later\n');
   await sandbox.must(0, 'backup');
   await expectLostMomentsReported(sandbox);
+
+  const { id } = parse(await sandbox.text('vlog-dr.yaml')).cluster;
+  const names = await readdir(`${sandbox.dir}.repo`, { recursive: true });
+  const inherited = names.find((name) => name.endsWith('.entries') && !name.includes(id));
+  await writeFile(join(`${sandbox.dir}.repo`, inherited), '');
+  expect(await sandbox.here(3, ['assess'])).toContain('ARCHIVE_DAMAGED');
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'assess');
 });
 
 async function expectLostMomentsReported(sandbox: CliSandbox): Promise<void> {

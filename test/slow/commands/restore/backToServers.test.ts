@@ -122,7 +122,7 @@ test('old disks that return with the original descriptor contradict no stand-in'
   const world = await restored('down');
   await repair(open(world));
   for (const id of OLD) world.server(id).restart();
-  expect(await codes(open(world))).toEqual([]);
+  expect(await codes(open(world))).toEqual(['ARCHIVE_MISSING']);
   expect((await verify(open(world))).problems).toEqual([]);
   expect((await planRebuild(open(world))).logs).toMatchObject([{ verdict: 'proven' }]);
 });
@@ -216,7 +216,7 @@ test('a repair that meets a damaged object reports it, and continues past it onc
   const { accepted } = await verify(open(world), { release: true, acceptLoss: () => ACCEPTING });
   expect(accepted).toEqual([{ logId: LOG, positions: [{ from: 2n, to: 4n }] }]);
   expect(await repair(open(world))).toMatchObject(DONE);
-  expect(await codes(open(world))).toEqual(['LOSS_RECORDED']);
+  expect(await codes(open(world))).toEqual(['LOSS_RECORDED', 'ARCHIVE_MISSING']);
   expect(await readServers(world, { to: 2n })).toEqual(ALL.slice(0, 2));
   expect(await readServers(world, { from: 4n })).toEqual(ALL.slice(4));
 });

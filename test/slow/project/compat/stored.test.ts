@@ -40,11 +40,14 @@ describe.each(RELEASES)('data stored by %s', (release) => {
     const operator = await startFixture(release, 'metastore-lost');
     expect((await operator.json(REBUILD)).results).toMatchObject([{ verdict: 'proven', writable: true }]);
     await expectAllEntries(operator);
-    const { logs } = await operator.json('backups verify');
+    // The first release had neither restore points nor moments, so it needs the changelog's step.
+    const isWithoutMoment = release === 'dda11f9d';
+    const { logs, problems } = await operator.json('backups verify', isWithoutMoment ? 3 : 0);
+    expect(problems).toEqual(isWithoutMoment ? [expect.stringContaining('no usable moment')] : undefined);
     expect(logs[0].problems).toEqual([]);
     expect(logs[0].data.objects).toBeGreaterThan(0);
-    // The first release had no restore points.
-    if (release !== 'dda11f9d') await operator.run('backups test-restore --point saved');
+    if (isWithoutMoment) await operator.run('backup');
+    await operator.run(isWithoutMoment ? 'backups test-restore' : 'backups test-restore --point saved');
   });
 
   test('a new rebuild recovers the stores that a killed rebuild has fenced', async () => {
