@@ -39,9 +39,9 @@ test('an old signed and encrypted archive is catalogued, repaired, merged and pr
 
   await sandbox.here(0, ['backups', 'verify']);
   await rm(join(dir, (await listObjects())[300]));
-  expect(await readBackedUpEnd()).toBe(String(OBJECTS));
-  await sandbox.here(0, ['backups', 'verify']);
+  // No follower would renew the catalogue, so `assess` does not rely on it.
   expect(await readBackedUpEnd()).toBe('300');
+  await sandbox.here(0, ['backups', 'verify']);
 
   const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'), ['--data', '--verify-every', '2s']);
   onTestFinished(() => follower.kill());
