@@ -100,6 +100,16 @@ steps:
     exits: [0, 3, 4]
     ifItFails: Nothing was changed. The output lists the affected positions.
     undo: There is nothing to undo, because this step only reads.
+  - do: run
+    id: backup
+    phase: reconstitution
+    title: Record a moment of all logs
+    when: { finding: ARCHIVE_MISSING }
+    why: After another total loss, `restore --to latest` can then restore all logs at once.
+    command: backup
+    exits: [0, 3, 4, 5]
+    ifItFails: The logs work. Run `vlog-dr backup` again, or start the follower.
+    undo: There is nothing to undo, because this step only adds backups.
 afterwards:
   - Inform the owners of the data where each log ends. Entries that were appended after its last backup are lost.
   - when: { finding: SEGMENT_ONLY_IN_REPOSITORY }

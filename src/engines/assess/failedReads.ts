@@ -1,4 +1,3 @@
-import { posix } from 'node:path';
 import { nextCommand } from '../../core/commandLine.ts';
 import {
   ArchivedObject,
@@ -75,10 +74,10 @@ export class WatchedReads {
 
   async #findNewDamage(cluster: CheckedCluster): Promise<string | undefined> {
     const { problems } = await KnownDamage.read(this.view, cluster);
-    // An inherited object has the same name in each cluster.
-    const known = new Set(problems.map(({ key }) => posix.basename(key)));
-    for (const key of [...this.#suspects])
-      if (!known.has(posix.basename(key)) && (await findUnreadable(this.view, key)) !== undefined) {
+    const known = new Set(problems.map(({ key }) => key));
+    // This cluster may have its own copy of an object that is damaged in the cluster from which it was restored.
+    for (const key of [...this.#suspects].filter((one) => one.includes(this.#cluster)))
+      if (!known.has(key) && (await findUnreadable(this.view, key)) !== undefined) {
         await this.view.onDamage?.(key, 'It cannot be read.');
         return key;
       }
