@@ -150,8 +150,9 @@ describeWith('s3', 'without any copy of a volume', () => {
     const atEnd = { killAtRecord: 1, env: { TEST_AT_RECORD_LIKE: '"done","step":"update configuration"' } };
     expect((await cli.run(restore('late'), atEnd)).signal).toBe('SIGKILL');
     const { runs } = await cli.json(0, 'runs', 'list');
-    const { code, stdout } = await cli.run(['runs', 'resume', runs.at(-1).runId, '--yes', '--json']);
-    expect(code).toBe(JSON.parse(stdout).producers === undefined ? 0 : 3);
+    const { runId } = runs.findLast(({ state }) => state === 'killed');
+    const { code, stdout } = await cli.run(['runs', 'resume', runId, '--yes', '--json']);
+    expect(code, stdout).toBe(JSON.parse(stdout).producers === undefined ? 0 : 3);
     await sandbox.check({ restorePoint: { at: point.at, until } });
   });
 
