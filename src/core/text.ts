@@ -95,7 +95,9 @@ export function names(servers: readonly string[]): string {
 
 /** `s1+s2, or s3`: any one of these sets would do. */
 export function anyOfText(sets: readonly (readonly string[])[]): string {
-  const sorted = sets.map((set) => set.toSorted()).sort((a, b) => a.length - b.length || `${a}`.localeCompare(`${b}`));
+  const sorted = sets
+    .map((set) => set.toSorted())
+    .sort((a, b) => a.length - b.length || `${a}`.localeCompare(`${b}`));
   return sorted.map((set) => set.join('+')).join(', or ');
 }
 

@@ -1,6 +1,6 @@
-import { listed } from '../core/text.ts';
 import { toArguments } from '../core/consent.ts';
 import { DrError, refusal } from '../core/errors.ts';
+import { listed } from '../core/text.ts';
 import { hasWork } from '../plans/plan.ts';
 import { ask } from './ask.ts';
 import type { Confirm, Context, Outcome, Planned, Work } from './context.ts';
