@@ -101,7 +101,7 @@ steps:
     ifItFails: Nothing was changed. The output lists the affected positions.
     undo: There is nothing to undo, because this step only reads.
   - do: run
-    id: backup
+    id: moment
     phase: reconstitution
     title: Record a moment of all logs
     when: { finding: ARCHIVE_MISSING }

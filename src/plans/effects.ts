@@ -132,16 +132,14 @@ export function describeLostPositions(
   const rank = ({ loss, restorableTo }: (typeof logs)[number]): number =>
     loss.lost.length > 0 || restorableTo !== undefined ? 0 : 1;
   const sorted = logs.toSorted((a, b) => rank(a) - rank(b));
-  const losses = sorted.flatMap((log) => {
-    const { lost, possiblyLost = [] } = log.loss;
-    const head = { logId: log.logId, rank: rank(log) };
-    return listOf(
-      lost.length > 0 && { ...head, isCertain: true, positions: shortRanges(lost) },
-      possiblyLost.length > 0 && { ...head, isCertain: false, positions: shortRanges(possiblyLost) },
-    );
-  });
+  const losses = sorted.flatMap(({ logId, loss: { lost, possiblyLost = [] } }) =>
+    listOf(
+      lost.length > 0 && { logId, isCertain: true, positions: shortRanges(lost) },
+      possiblyLost.length > 0 && { logId, isCertain: false, positions: shortRanges(possiblyLost) },
+    ),
+  );
   if (losses.length === 0) return undefined;
-  const groups = [...grouped(losses, (one) => `${one.rank} ${one.isCertain} ${one.positions}`).values()];
+  const groups = [...grouped(losses, ({ isCertain, positions }) => `${isCertain} ${positions}`).values()];
   const nameLogs = (some: typeof losses): string => logsText(some.map(({ logId }) => logId));
   const others = groups.slice(MOST_LISTED).flat();
   const parts = listOf(

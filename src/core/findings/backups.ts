@@ -65,3 +65,8 @@ export function findUnrestorable(backups: Pick<Assessment, 'restorePoint' | 'tes
     });
   return found;
 }
+
+export function reportDamagedObject(key: string): Finding {
+  const message = `${key} is damaged, so the backups that need it cannot be restored.`;
+  return { code: 'ARCHIVE_DAMAGED', message, next: nextCommand('backup') };
+}

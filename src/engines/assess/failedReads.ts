@@ -1,4 +1,3 @@
-import { nextCommand } from '../../core/commandLine.ts';
 import {
   ArchivedObject,
   ignorePortError,
@@ -7,7 +6,7 @@ import {
   reasonOf,
   UnknownVersion,
 } from '../../core/errors.ts';
-import { reportUnreadableRepository } from '../../core/findings/backups.ts';
+import { reportDamagedObject, reportUnreadableRepository } from '../../core/findings/backups.ts';
 import type { Finding } from '../../core/findings/finding.ts';
 import { findUnreadable } from '../../repository/checks/content.ts';
 import type { CheckedCluster } from '../../repository/checks/documents.ts';
@@ -67,9 +66,7 @@ export class WatchedReads {
     if (this.#suspects.size === 0 || cluster === undefined) return [];
     if (findings.some(({ code }) => code === 'ARCHIVE_DAMAGED')) return [];
     const found = await ignorePortError(() => this.#findNewDamage(cluster));
-    if (found === undefined) return [];
-    const message = `${found} is damaged, so the backups that need it cannot be restored.`;
-    return [{ code: 'ARCHIVE_DAMAGED', message, next: nextCommand('backup') }];
+    return found === undefined ? [] : [reportDamagedObject(found)];
   }
 
   async #findNewDamage(cluster: CheckedCluster): Promise<string | undefined> {

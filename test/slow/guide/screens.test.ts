@@ -77,7 +77,7 @@ describeWith(['tmux', 'etcd', 'etcdctl'], 'the screens of a guided recovery', ()
       await sandbox.must(0, 'sandbox', 'start', 's1', 's2', 's3');
       const sealed = await runGuide(sandbox, [[/return with its old disks/, 'Down']]);
       expect(sealed.questions, sealed.transcript).toBeLessThan(10);
-      expect(sealed.last).toMatch(/Your logs Log 57 (loses|may lose)/);
+      expect(sealed.last).toMatch(/Your logs Logs 2–100 may lose positions from 0 on.* of log 57/);
       const restored = await runGuide(sandbox);
       expect(restored.last).toMatch(/Your logs .* log 57 .* stay lost\./);
       const { recoveryMs, effects } = await sandbox.json(0, 'runs', 'report');

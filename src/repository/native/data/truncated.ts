@@ -1,4 +1,3 @@
-import { posix } from 'node:path';
 import type { ClusterId } from '../../../core/ids.ts';
 import { withMethods } from '../../../system/ports.ts';
 import type { Repository } from '../../repository.ts';
@@ -33,15 +32,19 @@ export function withoutTruncated(
 ): Repository {
   const names = new Set<string>();
   const verdicts = new Map<string, Promise<boolean>>();
-  const watched = watchSizes(repository, clusterId, (key) => names.add(posix.basename(key)));
+  const watched = watchSizes(repository, clusterId, (key) => names.add(nameOf(key)));
   return withMethods(repository, {
     async *list(prefix, options) {
       for await (const key of watched.list(prefix, options)) {
         // A listing reports the size of an inherited object under the key of its holder, which has the same name.
-        const isSuspect = names.has(posix.basename(key));
+        const isSuspect = names.has(nameOf(key));
         if (isSuspect && !verdicts.has(key)) verdicts.set(key, isUnreadable(key));
         if (!(verdicts.has(key) && (await verdicts.get(key)))) yield key;
       }
     },
   });
+}
+
+function nameOf(key: string): string {
+  return key.slice(key.lastIndexOf('/') + 1);
 }
