@@ -32,6 +32,7 @@ import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { ObjectChecker } from '../../repository/native/data/objectChecker.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
 import { findDamagedLeftovers } from '../../repository/native/moments/periods.ts';
+import { readRetention } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../shared/app.ts';
 import { archiveText, branchesText, sourcesText } from './text.ts';
@@ -99,8 +100,10 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
     sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
   }
   const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
+  const { damage: retention } = await readRetention(repository, [connection.cluster.clusterId]);
   const problems = [
     ...(await TaskPool.each(ids, 1, (clusterId) => findDamagedDocuments({ repository, clusterId }))).flat(),
+    ...listOf(retention && { key: retention.key, problem: `${toSentence(retention.problem)} ${PUT_BACK}` }),
     ...(await findDamagedConfig(requireRepository(connection).archive)),
     ...(await findUntrustedBackups(repository, () =>
       listEarlierClusters(repository, connection.cluster.clusterId),

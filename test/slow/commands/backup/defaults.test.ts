@@ -163,3 +163,10 @@ test("the library's trim lets the follower archive the entries first", async () 
   expect(await follower.stop()).toBe(0);
   expect(follower.events.filter(({ event }) => event === 'alarm')).toEqual([]);
 });
+
+test('a check reports a damaged retention', async () => {
+  const { sandbox, overwrite } = await start();
+  await sandbox.must(0, 'backup');
+  await overwrite(/retention\/.*\.json$/);
+  expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toMatch(/\/retention\/.*Put it back/);
+});
