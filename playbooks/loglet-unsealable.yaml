@@ -149,8 +149,6 @@ steps:
     id: verify
     phase: reconstitution
     title: Read everything back
-    # The playbook for a lost segment reads everything back after its restore.
-    when: { not: { finding: SEGMENT_LOST } }
     why: The report then lists exactly which positions are present and which are missing.
     command: verify --apply
     exits: [0, 3, 4]
