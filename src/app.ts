@@ -32,6 +32,7 @@ import {
   serveMetrics,
 } from './serve.ts';
 import { createNewFile, replaceFileAt } from './system/files.ts';
+import { describeUnusualStdin } from './system/input.ts';
 import { BIN, startWatchdog, systemClock, systemRandom } from './system/machine.ts';
 import { packagePath } from './system/packageFiles.ts';
 import type { Reporter } from './system/ports.ts';
@@ -292,7 +293,7 @@ async function createContext(
     ),
     clock: systemClock,
     random: systemRandom(),
-    stdin: { isTerminal: io.stdin.isTTY === true, chunks: io.stdin },
+    stdin: { kind: describeUnusualStdin(io.stdin), chunks: io.stdin },
   };
 }
 

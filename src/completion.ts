@@ -8,9 +8,6 @@ import { EXIT } from './core/errorCatalogue.ts';
 import { usageError } from './core/errors.ts';
 import { logId } from './core/ids.ts';
 import { listOf } from './core/text.ts';
-import { formatId } from './engines/native/backup/snapshots.ts';
-import { loadPlaybooks } from './guide/library.ts';
-import { SCENARIOS } from './lab/drill/scenarios.ts';
 
 interface Completions {
   /** The words that may follow `vlog-dr`, each with the verbs that may follow it. */
@@ -197,7 +194,7 @@ function plain(text: string): string {
 
 /**
  * Looks up names for shell completion in the cluster or on this machine, by kind. Each lookup sends as few
- * requests as possible.
+ * requests as possible, and loads only its own modules, because the user is waiting at the prompt.
  */
 const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<readonly string[]>>> = {
   logs,
@@ -209,9 +206,11 @@ const KNOWN: Readonly<Record<string, (app: App, options: Options) => Promise<rea
   runs: async (app) => (await app.runs(await app.anyConfig()).list()).map(({ runId }) => runId),
   'playbook-runs': async (app) =>
     (await app.playbookRuns(await app.anyConfig()).list()).map(({ runId }) => runId),
-  playbooks: async (app, options) =>
-    (await loadPlaybooks(app, options.forCommand('playbook list'))).map(({ playbook }) => playbook.id),
-  scenarios: async () => SCENARIOS.map(({ name }) => name),
+  playbooks: async (app, options) => {
+    const { loadPlaybooks } = await import('./guide/library.ts');
+    return (await loadPlaybooks(app, options.forCommand('playbook list'))).map(({ playbook }) => playbook.id);
+  },
+  scenarios: async () => (await import('./lab/drill/scenarios.ts')).SCENARIOS.map(({ name }) => name),
 };
 
 /**
@@ -244,6 +243,7 @@ async function logs(app: App): Promise<readonly string[]> {
 }
 
 async function backups(app: App): Promise<readonly string[]> {
+  const { formatId } = await import('./engines/native/backup/snapshots.ts');
   const { snapshots } = (await app.connect()).cluster;
   const ids: string[] = [];
   for await (const log of snapshots?.listLogs() ?? [])

@@ -74,7 +74,8 @@ export interface Cli {
   readonly version: string;
   /** Aborted on the first interrupt. */
   readonly signal: AbortSignal;
-  readonly stdin: { readonly isTerminal: boolean; readonly chunks: AsyncIterable<Uint8Array> };
+  /** `kind` is set if stdin is neither a file nor a pipe. */
+  readonly stdin: { readonly kind: string | undefined; readonly chunks: AsyncIterable<Uint8Array> };
   /**
    * Registers a clean-up that runs when the command ends, even on failure. Clean-ups run in reverse order.
    */

@@ -214,3 +214,14 @@ function decodeText(bytes: Buffer, path: string): string {
   if (bytes.length > constants.MAX_STRING_LENGTH) throw tooLarge(INPUT_LIMITS.textBytes, path);
   return new TextDecoder(findEncoding(bytes)).decode(bytes);
 }
+
+/** Says what stdin is, unless it can be read like a file. Node presents a directory or a disk as an empty stream. */
+export function describeUnusualStdin(stdin: {
+  readonly isTTY?: boolean;
+  readonly fd?: number;
+}): string | undefined {
+  if (stdin.isTTY === true) return 'a terminal';
+  const stats = stdin.fd === undefined ? undefined : fstatSync(stdin.fd);
+  if (stats?.isDirectory()) return 'a directory';
+  return stats?.isBlockDevice() ? 'a disk' : undefined;
+}

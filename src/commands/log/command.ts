@@ -40,10 +40,12 @@ import { ReadDocument } from './readDocument.ts';
  * of `log export`.
  */
 export const logAppendCommand: Command<App, 'log append'> = async (app, [name = ''], options) => {
-  if (app.stdin.isTerminal)
-    throw usageError('`log append` reads lines from stdin, but stdin is a terminal. Use a pipe or a file.');
-  const log = openLog(await app.connectClient(), parseLogId(name));
   const { stdin, signal } = app;
+  if (stdin.kind !== undefined)
+    throw usageError(
+      `\`log append\` reads lines from stdin, but stdin is ${stdin.kind}. Use a pipe or a file.`,
+    );
+  const log = openLog(await app.connectClient(), parseLogId(name));
   const appended = options.flag('exported')
     ? await appendExport(log, stdin.chunks, { spool: app.openSpool(), signal })
     : await appendAll(

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { exportedLine } from '../../../src/core/codec/exportedEntry.ts';
 import { logletId } from '../../../src/core/ids.ts';
@@ -137,4 +138,10 @@ test.runIf(process.platform === 'linux')('appends the longest exported lines wit
   const { code, stderr } = await sandbox.run(['log', 'append', 'long-lines', '--exported'], { stdin, env });
   expect(code).toBe(0);
   expect(Number(/VmHWM:\s*(\d+) kB/.exec(stderr)?.[1]) * 1024).toBeLessThan(500e6);
+});
+
+test('log append refuses a directory as its input', () => {
+  const command = '"$0" bin/vlog-dr.js log append 1 --config "$1" < src';
+  const { status, stderr } = spawnSync('sh', ['-c', command, process.execPath, sandbox.file('vlog-dr.yaml')]);
+  expect([status, String(stderr)]).toEqual([2, expect.stringContaining('stdin is a directory')]);
 });

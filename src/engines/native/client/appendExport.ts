@@ -9,6 +9,7 @@ import {
   type AppendedLines,
   appendAll,
   describeOversized,
+  type LineGroups,
   scanLines,
   untilInterrupted,
   withoutByteOrderMark,
@@ -47,7 +48,7 @@ async function checkExport(chunks: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _ of decodeEntries(splitExport(chunks)));
 }
 
-function splitExport(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+function splitExport(chunks: AsyncIterable<Uint8Array>): LineGroups {
   return scanLines(withoutByteOrderMark(chunks), {
     longest: INPUT_LIMITS.exportedLineBytes,
     refuse: invalidExport,
@@ -58,18 +59,19 @@ function splitExport(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Arra
 /** The text of a line can take twice its bytes, so two longer lines must not be in memory together. */
 const LONG_LINE_BYTES = INPUT_LIMITS.exportedLineBytes / 2;
 
-async function* decodeEntries(lines: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* decodeEntries(groups: LineGroups): LineGroups {
   let number = 0;
-  for await (const line of lines) {
+  const decode = (line: Uint8Array): Uint8Array[] => {
     number += 1;
     const decoded = decodeExportedLine(line);
     if (line.length > LONG_LINE_BYTES) collectGarbage();
-    if (decoded.kind === 'blank') continue;
+    if (decoded.kind === 'blank') return [];
     if (decoded.kind === 'invalid') throw invalidExport(`Line ${number} ${decoded.problem}`, decoded.hint);
     if (decoded.payload.length > LIMITS.entryBytes)
       throw invalidExport(describeOversized(number, decoded.payload));
-    yield decoded.payload;
-  }
+    return [decoded.payload];
+  };
+  for await (const lines of groups) yield lines.flatMap(decode);
 }
 
 function invalidExport(problem: string, hint = 'Correct or delete that line.'): DrError {

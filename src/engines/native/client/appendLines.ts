@@ -15,13 +15,18 @@ export interface AppendedLines {
   readonly ranges: readonly Span[];
 }
 
-const BATCH_ENTRIES = 1_000;
+const BATCH_ENTRIES = 8_000;
 const BATCH_BYTES = 1024 * 1024;
 const PAUSE_MS = 100;
-/** Stands among the chunks and the lines for a pause of the input, which ends a batch. It is compared by identity. */
 const PAUSE = new Uint8Array();
 
-/** Marks each time that the command has waited long for its input, so that the lines of a slow pipe are not held back. */
+/**
+ * The lines that one chunk of the input completes. They are passed on together, because awaiting each one would
+ * cost more than appending it. An empty group stands for a pause of the input, and ends a batch.
+ */
+export type LineGroups = AsyncIterable<readonly Uint8Array[]>;
+
+/** Yields an empty chunk after each long wait for the input, so that the lines of a slow pipe are not held back. */
 export async function* markPauses(
   chunks: AsyncIterable<Uint8Array>,
   clock: Clock,
@@ -44,10 +49,7 @@ export async function* markPauses(
 }
 
 /** Appends one entry for each payload, in order. Stops at the first batch that is not fully acknowledged. */
-export async function appendAll(
-  log: VirtualLog,
-  payloads: AsyncIterable<Uint8Array>,
-): Promise<AppendedLines> {
+export async function appendAll(log: VirtualLog, payloads: LineGroups): Promise<AppendedLines> {
   const ranges: { from: Position; to: Position }[] = [];
   let entries = 0;
   let acknowledged = 0;
@@ -84,22 +86,25 @@ function extend(ranges: { from: Position; to: Position }[], position: Position):
  * If a line is invalid, the lines before it are appended first, so that the user can fix it and resume from
  * that line.
  */
-async function* batches(payloads: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array[]> {
+async function* batches(groups: LineGroups): AsyncGenerator<Uint8Array[]> {
   let batch: Uint8Array[] = [];
   let bytes = 0;
   let number = 0;
+  const take = (): Uint8Array[] => {
+    const taken = batch;
+    [batch, bytes] = [[], 0];
+    return taken;
+  };
   try {
-    for await (const payload of payloads) {
-      if (payload !== PAUSE) {
+    for await (const payloads of groups) {
+      if (payloads.length === 0 && batch.length > 0) yield take();
+      for (const payload of payloads) {
         number += 1;
         if (payload.length > LIMITS.entryBytes) throw refused(describeOversized(number, payload));
         batch.push(payload);
         bytes += payload.length;
-        if (batch.length < BATCH_ENTRIES && bytes < BATCH_BYTES) continue;
+        if (batch.length >= BATCH_ENTRIES || bytes >= BATCH_BYTES) yield take();
       }
-      if (batch.length > 0) yield batch;
-      batch = [];
-      bytes = 0;
     }
   } catch (error) {
     if (batch.length > 0) yield batch;
@@ -151,21 +156,21 @@ function dropMark(head: Buffer): Buffer {
 export function splitLines(
   chunks: AsyncIterable<Uint8Array>,
   longest: number = LIMITS.entryBytes,
-): AsyncGenerator<Uint8Array> {
+): AsyncGenerator<Uint8Array[]> {
   return scanLines(chunks, { longest, refuse: refused, isReused: false });
 }
 
 interface LineOptions {
   readonly longest: number;
   readonly refuse: (problem: string) => DrError;
-  /** Each line is overwritten by the next one. Very long lines would otherwise pile up as garbage. */
+  /** A line is valid only until the next group is read. Very long lines would otherwise pile up as garbage. */
   readonly isReused: boolean;
 }
 
 export async function* scanLines(
   chunks: AsyncIterable<Uint8Array>,
   { longest, refuse, isReused }: LineOptions,
-): AsyncGenerator<Uint8Array> {
+): AsyncGenerator<Uint8Array[]> {
   // Only the pages that a line reaches take memory.
   let held = Buffer.allocUnsafeSlow(longest + 1);
   let length = 0;
@@ -178,38 +183,36 @@ export async function* scanLines(
   const takeLine = (): Uint8Array =>
     isReused ? held.subarray(0, length) : Buffer.from(held.subarray(0, length));
   for await (const chunk of chunks) {
-    if (chunk === PAUSE) yield PAUSE;
+    const lines: Uint8Array[] = [];
     let start = 0;
     for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, start)) {
       if (length > 0) hold(chunk.subarray(start, end));
       const line = length === 0 ? chunk.slice(start, end) : takeLine();
-      yield line.at(-1) === 13 ? line.subarray(0, -1) : line;
+      lines.push(line.at(-1) === 13 ? line.subarray(0, -1) : line);
       length = 0;
-      number += 1;
       start = end + 1;
     }
+    number += lines.length;
+    if (lines.length > 0 || chunk.length === 0) yield lines;
     // The extra byte may be the carriage return of a line that is exactly at the limit.
     if (length + chunk.length - start > longest + 1)
       throw refuse(`Line ${number} is longer than ${longest} bytes.`);
     hold(chunk.subarray(start));
   }
-  if (length > 0) yield takeLine();
+  if (length > 0) yield [takeLine()];
 }
 
 /**
  * Passes lines through until the signal aborts. Rerunning the command with the same input would append
  * duplicates, so an interruption stops between two lines and reports the line number.
  */
-export async function* untilInterrupted(
-  lines: AsyncIterable<Uint8Array>,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array> {
+export async function* untilInterrupted(groups: LineGroups, signal: AbortSignal): LineGroups {
   let taken = 0;
   try {
-    for await (const line of lines) {
+    for await (const lines of groups) {
       signal.throwIfAborted();
-      yield line;
-      if (line !== PAUSE) taken += 1;
+      yield lines;
+      taken += lines.length;
     }
   } catch (error) {
     if (!signal.aborted) throw error;

@@ -1,10 +1,12 @@
 import { buffer } from 'node:stream/consumers';
+import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../../src/core/limits.ts';
 import { appendExport } from '../../../../src/engines/native/client/appendExport.ts';
 import {
   abortable,
   appendAll,
+  scanLines,
   splitLines,
   untilInterrupted,
   withoutByteOrderMark,
@@ -27,9 +29,8 @@ test('rejects a stream without newlines before it exhausts memory', async () => 
 test('stops at an oversized line, and reports that all earlier lines were appended', async () => {
   const cluster = await TestCluster.start();
   const lines = async function* () {
-    for (let line = 1; line <= 1_500; line += 1) yield new Uint8Array(1);
-    yield new Uint8Array(LIMITS.entryBytes + 1);
-    yield new Uint8Array(1);
+    yield Array.from({ length: 1_499 }, () => new Uint8Array(1));
+    yield [new Uint8Array(1), new Uint8Array(LIMITS.entryBytes + 1), new Uint8Array(1)];
   };
   await expect(appendAll(cluster.client(), lines())).rejects.toMatchObject({
     code: 'E_USAGE',
@@ -81,4 +82,20 @@ test('appends nothing when it is interrupted before the end of an export', async
     appendExport(cluster.client(), chunks(), { spool: createSpool(), signal: stop.signal }),
   ).rejects.toMatchObject({ code: 'E_INTERRUPTED', context: { lines: 0 } });
   expect(await cluster.client().checkTail()).toMatchObject({ tail: 0n });
+});
+
+test('finds the same lines wherever the input is cut, also in a reused buffer', async () => {
+  const pieces = fc.array(fc.string({ unit: fc.constantFrom('a', 'b', '\n', '\r\n'), maxLength: 8 }));
+  await fc.assert(
+    fc.asyncProperty(pieces, fc.boolean(), async (texts, isReused) => {
+      const chunks = async function* () {
+        for (const text of texts) yield Buffer.from(text);
+      };
+      const found = [];
+      for await (const lines of scanLines(chunks(), { longest: 1_000, refuse: Error as never, isReused }))
+        found.push(...lines.map(String));
+      const expected = texts.join('').split(/\r?\n/);
+      expect(found).toEqual(expected.at(-1) === '' ? expected.slice(0, -1) : expected);
+    }),
+  );
 });
