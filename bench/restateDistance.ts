@@ -11,7 +11,7 @@ const GOAL = { growth: { most: 2 }, busyPercent: 80 };
 const APPLY = ['--apply', '--yes'];
 const FEW = 3;
 
-/** Restores and rebuilds a Restate node through a network with real latencies, with few and with many partitions. */
+/** Checks, restores and rebuilds a Restate node through a network with real latencies, with few and with many partitions. */
 export const restateDistance: Benchmark = {
   name: 'restate-distance',
   async run(setting) {
@@ -55,6 +55,7 @@ async function recover(lab: Lab, machine: FarMachine): Promise<Map<string, FarRu
   const config = ['--config', lab.configFile];
   await markState(lab);
   await vlogDr(['restore-point', 'create', ...config]);
+  const verified = await machine.run(ADMIN_HOST, ['backups', 'verify', ...config]);
   await lab.sandbox('lose-metastore');
   const consents = ['--old-metastore-destroyed', '--accept-unproven', 'all'];
   const rebuild = ['rebuild-metastore', '--from-loglets', ...consents, ...APPLY, ...config];
@@ -66,6 +67,7 @@ async function recover(lab: Lab, machine: FarMachine): Promise<Map<string, FarRu
   const restored = await machine.run(ADMIN_HOST, ['restore', '--to', 'latest', ...APPLY, ...config]);
   await awaitState(lab);
   return new Map([
+    ['backups verify', verified],
     ['rebuild-metastore', rebuilt],
     ['restore', restored],
   ]);

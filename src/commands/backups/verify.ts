@@ -77,9 +77,12 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const archive = options.flag('data') ? requireRepository(connection).archive : undefined;
   const results: ReadResults = new Map();
   const checker = new ObjectChecker(requireRepository(connection).archive);
-  const verified = archive
-    ? await verifyWithEntries(app, requireRepository(connection), { ...selected, archive, results, checker })
-    : await verifyBackups(requireRepository(connection), { ...selected });
+  const [verified, replaced] = await Promise.all([
+    archive
+      ? verifyWithEntries(app, requireRepository(connection), { ...selected, archive, results, checker })
+      : verifyBackups(requireRepository(connection), { ...selected }),
+    findSources(connection),
+  ]);
   if (archive !== undefined) await reportDamage(connection.cluster, archive, results);
   const { repository } = requireRepository(connection).archive;
   const checkArchive = (clusterId: ClusterId, read: ReadResults) =>
@@ -90,7 +93,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const own = { ...verified, ...(await checkArchive(connection.cluster.clusterId, results)) };
   await renewCatalogue(app, requireRepository(connection).archive, Boolean(own.archive?.problems.length));
   const sources: NonNullable<BackupsVerifyResult['sources']> = [];
-  for (const { clusterId, report, deps } of await findSources(connection)) {
+  for (const { clusterId, report, deps } of replaced) {
     const read: ReadResults = new Map();
     const request = { ...selected, isSource: true, results: read, checker };
     const source = archive
@@ -100,25 +103,15 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
     sources.push({ ...report, logs: source.logs, ...(await checkArchive(clusterId, read)) });
   }
   const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
-  const { damage: retention } = await readRetention(repository, [connection.cluster.clusterId]);
-  const problems = [
-    ...(await TaskPool.each(ids, 1, (clusterId) => findDamagedDocuments({ repository, clusterId }))).flat(),
-    ...listOf(retention && { key: retention.key, problem: `${toSentence(retention.problem)} ${PUT_BACK}` }),
-    ...(await findDamagedConfig(requireRepository(connection).archive)),
-    ...(await findUntrustedBackups(repository, () =>
-      listEarlierClusters(repository, connection.cluster.clusterId),
-    )),
-  ].map(({ key, problem }) => `${key}: ${problem}`);
-  problems.push(...(await checkIdentity(connection)));
   const hasObjects = own.logs.some(({ data }) => data?.objects);
-  if (
-    archive !== undefined &&
-    (hasObjects || sources.length > 0) &&
-    !(await canRestoreLatest(connection, hasObjects))
-  )
-    problems.push(NO_MOMENT);
-  // No backup can repair such a batch, and none needs to, so it does not fail the check.
-  const leftovers = archive === undefined ? [] : await findDamagedLeftovers(archive);
+  const needsMoment = archive !== undefined && (hasObjects || sources.length > 0);
+  const [problems, hasMoment, leftovers] = await Promise.all([
+    checkDocuments(connection, ids),
+    !needsMoment || canRestoreLatest(connection, hasObjects),
+    // No backup can repair such a batch, and none needs to, so it does not fail the check.
+    archive === undefined ? [] : findDamagedLeftovers(archive),
+  ]);
+  if (!hasMoment) problems.push(NO_MOMENT);
   const unneeded = leftovers.map(
     ({ key, problem }) => `${key} is damaged: ${toSentence(problem)} ${LEFTOVER}`,
   );
@@ -156,6 +149,26 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   );
   return ok ? EXIT.done : EXIT.attention;
 };
+
+/** Checks the objects that describe the repository, the current cluster and the clusters of `ids`. */
+async function checkDocuments(connection: Connection, ids: readonly ClusterId[]): Promise<string[]> {
+  const { archive } = requireRepository(connection);
+  const { repository, clusterId } = archive;
+  const [documents, { damage: retention }, config, untrusted, identity] = await Promise.all([
+    TaskPool.each(ids, 1, (id) => findDamagedDocuments({ repository, clusterId: id })),
+    readRetention(repository, [clusterId]),
+    findDamagedConfig(archive),
+    findUntrustedBackups(repository, () => listEarlierClusters(repository, clusterId)),
+    checkIdentity(connection),
+  ]);
+  const damaged = [
+    ...documents.flat(),
+    ...listOf(retention && { key: retention.key, problem: `${toSentence(retention.problem)} ${PUT_BACK}` }),
+    ...config,
+    ...untrusted,
+  ];
+  return [...damaged.map(({ key, problem }) => `${key}: ${problem}`), ...identity];
+}
 
 /** No backup is written while the repository's identity is unreadable. */
 async function checkIdentity(connection: Connection): Promise<string[]> {
