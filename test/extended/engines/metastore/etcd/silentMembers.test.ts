@@ -42,7 +42,9 @@ describeWith(['etcd', 'etcdctl'], 'members that are running but unreachable', ()
     expect(plan).toMatchObject({ decision: 'refuse', needs: [DESTROYED], given: [], actions: [] });
     const { error } = await sandbox.json<Failure>(4, ...APPLY, '--config', file);
     expect(error.code).toBe('E_CONSENT_MISSING');
-    expect(error.message).toMatch(/m1, m2, m3 are unreachable from this machine.*old registers/);
+    expect(error.message).toMatch(
+      /m1, m2, m3 are unreachable from this machine.*may still serve other clients/,
+    );
     expect(error.hint).toContain(DESTROYED);
     // The members are still running and were not changed.
     expect(await sandbox.json<Plan>(0, ...FORCE)).toMatchObject({ decision: 'nothing to do' });

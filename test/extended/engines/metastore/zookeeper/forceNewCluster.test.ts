@@ -52,7 +52,14 @@ describeWith('zookeeper', 'force-new-cluster on a ZooKeeper MetaStore', () => {
     await restoreOldData('m3');
     await sandbox.must(0, 'sandbox', 'start', 'm3');
     const { metaStore } = parse(await sandbox.text('vlog-dr.yaml'));
-    await sandbox.must(0, 'assess', '--metastore', `zk://${metaStore.members[2].address}`);
+    const { findings } = await sandbox.json<Assessed>(
+      3,
+      'assess',
+      '--metastore',
+      `zk://${metaStore.members[2].address}`,
+    );
+    // The address leaves out the other members. Old data would also cause METASTORE_STALE.
+    expect(findings.map(({ code }) => code)).toEqual(['BACKUP_MISSING', 'CONFIG_OUTDATED']);
   });
 
   test('an old majority that returns is reported as stale, and cannot change a log', async () => {
