@@ -31,7 +31,7 @@ import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { ObjectChecker } from '../../repository/native/data/objectChecker.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
-import { findDamagedLeftovers } from '../../repository/native/moments/periods.ts';
+import { findDamagedLeftovers, hasLostNewestMoment } from '../../repository/native/moments/periods.ts';
 import { readRetention } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../shared/app.ts';
@@ -53,6 +53,9 @@ const NO_ENTRIES =
   'These backups hold only chains, and NO ENTRY. `vlog-dr backup` saves the entries. To check only the chains, pass --no-data.';
 const NO_MOMENT =
   'This cluster has backed-up entries, but no usable moment, so `restore --to latest` would refuse. Run `vlog-dr backup` to record one.';
+const LOST_MOMENT =
+  'The newest backup has no moment, so `restore --to latest` would return an older state. ' +
+  'That backup has not finished, or its objects were deleted. Run `vlog-dr backup` to record a new moment.';
 const PUT_BACK = 'Put it back from an earlier version or a replica of the bucket.';
 const DAMAGED_MOMENTS =
   'No backup replaces a damaged object under moments/. ' +
@@ -105,13 +108,15 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
   const hasObjects = own.logs.some(({ data }) => data?.objects);
   const needsMoment = archive !== undefined && (hasObjects || sources.length > 0);
-  const [problems, hasMoment, leftovers] = await Promise.all([
+  const [problems, hasMoment, isMomentLost, leftovers] = await Promise.all([
     checkDocuments(connection, ids),
     !needsMoment || canRestoreLatest(connection, hasObjects),
+    archive !== undefined && hasLostNewestMoment(archive),
     // No backup can repair such a batch, and none needs to, so it does not fail the check.
     archive === undefined ? [] : findDamagedLeftovers(archive),
   ]);
   if (!hasMoment) problems.push(NO_MOMENT);
+  else if (isMomentLost) problems.push(LOST_MOMENT);
   const unneeded = leftovers.map(
     ({ key, problem }) => `${key} is damaged: ${toSentence(problem)} ${LEFTOVER}`,
   );

@@ -62,8 +62,9 @@ export const logAppendCommand: Command<App, 'log append'> = async (app, [name = 
       `acknowledged${where === '' ? '' : ` at ${where}`}.`;
     if (appended.outcome === 'acknowledged') return message;
     return appended.outcome === 'partial'
-      ? `${message} The others are definitely not in the log.`
-      : `${message} The others may or may not be in the log: read the log before appending them again.`;
+      ? `${message} The others, and the rest of the input, are definitely not in the log.`
+      : `${message} The others may or may not be in the log: read the log before appending them again. ` +
+          'The rest of the input was not sent.';
   });
   return appended.outcome === 'acknowledged' ? EXIT.done : EXIT.attention;
 };

@@ -240,6 +240,6 @@ export async function* abortable(
 function refused(why: string): DrError {
   return new DrError('E_USAGE', {
     message: `${why} All earlier lines were appended; this line and later ones were not.`,
-    hint: '`vlog-dr log tail LOG` shows where the log ends now.',
+    hint: 'Shorten or split that line, and run the command again with the input starting there.',
   });
 }

@@ -105,6 +105,18 @@ async function describePeriods(
   });
 }
 
+/** Whether the newest period is that of a single backup, and only its markers are left. */
+export async function hasLostNewestMoment(location: ArchiveLocation): Promise<boolean> {
+  const findEmpty = async (): Promise<string | undefined> => {
+    const newest = (await listPeriods(location)).at(-1);
+    const isSingle = newest?.keys.includes(singleKey(location.clusterId, newest.id));
+    return isSingle && newest?.sources.length === 0 ? newest.id : undefined;
+  };
+  // A running backup writes its batch just after its markers, so a finding is confirmed.
+  const id = await findEmpty();
+  return id !== undefined && id === (await findEmpty());
+}
+
 function groupByPeriod(
   named: readonly { readonly id: string; readonly key: string }[],
 ): Map<string, string[]> {

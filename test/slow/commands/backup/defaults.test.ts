@@ -170,3 +170,17 @@ test('a check reports a damaged retention', async () => {
   await overwrite(/retention\/.*\.json$/);
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toMatch(/\/retention\/.*Put it back/);
 });
+
+test('a check fails if the moment of the newest backup was deleted, although an older one remains', async () => {
+  const { sandbox } = await start();
+  const repository = `${sandbox.dir}.repo`;
+  await sandbox.must(0, 'backup');
+  const older = await readdir(repository, { recursive: true });
+  await sandbox.here(0, ['log', 'append', '1'], 'later\n');
+  await sandbox.must(0, 'backup');
+  for (const name of await readdir(repository, { recursive: true }))
+    if (/\.(batch|index)$/.test(name) && !older.includes(name)) await rm(join(repository, name));
+  expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain('The newest backup has no moment');
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'backups', 'verify');
+});
