@@ -111,7 +111,7 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const [problems, hasMoment, isMomentLost, leftovers] = await Promise.all([
     checkDocuments(connection, ids),
     !needsMoment || canRestoreLatest(connection, hasObjects),
-    archive !== undefined && hasLostNewestMoment(archive),
+    needsMoment && hasLostNewestMoment(archive, app.clock),
     // No backup can repair such a batch, and none needs to, so it does not fail the check.
     archive === undefined ? [] : findDamagedLeftovers(archive),
   ]);

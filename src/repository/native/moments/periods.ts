@@ -1,5 +1,7 @@
 import { grouped } from '../../../core/compare.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
+import type { Clock } from '../../../system/ports.ts';
+import { pollUntil } from '../../../system/retry.ts';
 import { type Repository, readUnlessNewer } from '../../repository.ts';
 import { listPeriodKeys, type PeriodFilter, type SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
 import type { ArchiveLocation } from '../location.ts';
@@ -105,16 +107,13 @@ async function describePeriods(
   });
 }
 
-/** Whether the newest period is that of a single backup, and only its markers are left. */
-export async function hasLostNewestMoment(location: ArchiveLocation): Promise<boolean> {
-  const findEmpty = async (): Promise<string | undefined> => {
-    const newest = (await listPeriods(location)).at(-1);
-    const isSingle = newest?.keys.includes(singleKey(location.clusterId, newest.id));
-    return isSingle && newest?.sources.length === 0 ? newest.id : undefined;
-  };
-  // A running backup writes its batch just after its markers, so a finding is confirmed.
-  const id = await findEmpty();
-  return id !== undefined && id === (await findEmpty());
+/** A running backup or follower writes its first batch soon after its markers. */
+const FIRST_BATCH = { forMs: 10_000, everyMs: 1_000 };
+
+/** Whether only the markers of the newest period are left. */
+export function hasLostNewestMoment(location: ArchiveLocation, clock: Clock): Promise<boolean> {
+  const isEmpty = async () => (await listPeriods(location)).at(-1)?.sources.length === 0;
+  return pollUntil(clock, FIRST_BATCH, isEmpty, (found) => !found);
 }
 
 function groupByPeriod(

@@ -32,6 +32,15 @@ async function start() {
   return { sandbox, overwrite };
 }
 
+async function startFollower(sandbox: CliSandbox): Promise<FollowerProcess> {
+  const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'));
+  onTestFinished(() => follower.kill());
+  await expect
+    .poll(async () => (await sandbox.run(['assess'])).stdout, { timeout: 60_000 })
+    .toMatch(/^Archive/m);
+  return follower;
+}
+
 test('without any option, a backup of two busy logs brings back every earlier entry after a total loss', async () => {
   const { sandbox } = await start();
   const cluster = await connect({ config: sandbox.file('vlog-dr.yaml') });
@@ -45,7 +54,10 @@ test('without any option, a backup of two busy logs brings back every earlier en
   });
   await expect.poll(() => Math.min(...Object.values(acknowledged)), { timeout: 60_000 }).toBeGreaterThan(10);
   const before = { ...acknowledged };
-  await sandbox.must(0, 'backup').finally(() => {
+  const backUp = async () => {
+    for (const command of ['backup', 'backups verify']) await sandbox.must(0, ...command.split(' '));
+  };
+  await backUp().finally(() => {
     isBusy = false;
   });
   await Promise.all(writers);
@@ -148,11 +160,7 @@ test('a test restore reads the entries of a backup that has no moment', async ()
 
 test("the library's trim lets the follower archive the entries first", async () => {
   const { sandbox } = await start();
-  const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'));
-  onTestFinished(() => follower.kill());
-  await expect
-    .poll(async () => (await sandbox.run(['assess'])).stdout, { timeout: 60_000 })
-    .toMatch(/^Archive/m);
+  const follower = await startFollower(sandbox);
   const cluster = await connect({ config: sandbox.file('vlog-dr.yaml') });
   onTestFinished(() => cluster.close());
   const log = cluster.log('1');
@@ -171,15 +179,20 @@ test('a check reports a damaged retention', async () => {
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toMatch(/\/retention\/.*Put it back/);
 });
 
-test('a check fails if the moment of the newest backup was deleted, although an older one remains', async () => {
+test.each([
+  ['its markers remain', /\.(batch|index)$/, false],
+  ['one marker remains', /\.(batch|index|single)$/, false],
+  ['a follower has run before', /\.(batch|index)$/, true],
+])('a check fails if the newest backup has lost its moment, and %s', async (_, lost, wasFollowed) => {
   const { sandbox } = await start();
   const repository = `${sandbox.dir}.repo`;
+  if (wasFollowed) await (await startFollower(sandbox)).kill();
   await sandbox.must(0, 'backup');
   const older = await readdir(repository, { recursive: true });
   await sandbox.here(0, ['log', 'append', '1'], 'later\n');
   await sandbox.must(0, 'backup');
   for (const name of await readdir(repository, { recursive: true }))
-    if (/\.(batch|index)$/.test(name) && !older.includes(name)) await rm(join(repository, name));
+    if (lost.test(name) && !older.includes(name)) await rm(join(repository, name));
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain('The newest backup has no moment');
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'backups', 'verify');
