@@ -25,7 +25,7 @@ const FULL = {
   rate: GOAL.rate,
   loadMs: 20_000,
   idleMs: 15_000,
-  turns: 4,
+  turns: 12,
   turnMs: 3_000,
 };
 const QUICK = { busy: 3, idle: 5, rate: 200, loadMs: 1_000, idleMs: 1_000, turns: 1, turnMs: 300 };
