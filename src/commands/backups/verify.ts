@@ -2,7 +2,7 @@ import type { Cli, Command } from '../../cli/app.ts';
 import type { Options } from '../../cli/options.ts';
 import { sumBy } from '../../core/compare.ts';
 import { EXIT, type ExitCode } from '../../core/errorCatalogue.ts';
-import { DrError, ignoreDrError, usageError } from '../../core/errors.ts';
+import { DrError, usageError } from '../../core/errors.ts';
 import { type ClusterId, logId } from '../../core/ids.ts';
 import { listOf, plural, truncateLines } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
@@ -11,8 +11,8 @@ import { findUntrustedBackups, listEarlierClusters } from '../../engines/common/
 import { findSources } from '../../engines/native/backup/listBackups.ts';
 import { verifyBackups, verifyWithEntries } from '../../engines/native/backup/verifyBackups.ts';
 import type { ReadResults } from '../../engines/native/backup/verifyData.ts';
+import { verifyLatest } from '../../engines/native/backup/verifyLatest.ts';
 import { type Connection, requireRepository } from '../../engines/native/connection.ts';
-import { previewLatest } from '../../engines/native/restore/choosePoint.ts';
 import {
   findBranches,
   findCurrentBranch,
@@ -31,7 +31,7 @@ import { renewCatalogue } from '../../repository/native/catalogue/refresh.ts';
 import { LogArchive } from '../../repository/native/data/logArchive.ts';
 import { ObjectChecker } from '../../repository/native/data/objectChecker.ts';
 import { reportArchive } from '../../repository/native/moments/check.ts';
-import { findDamagedLeftovers, hasLostNewestMoment } from '../../repository/native/moments/periods.ts';
+import { findDamagedLeftovers } from '../../repository/native/moments/periods.ts';
 import { readRetention } from '../../repository/retentionPolicy.ts';
 import { TaskPool } from '../../system/concurrency.ts';
 import type { App } from '../shared/app.ts';
@@ -55,7 +55,7 @@ const NO_MOMENT =
   'This cluster has backed-up entries, but no usable moment, so `restore --to latest` would refuse. Run `vlog-dr backup` to record one.';
 const LOST_MOMENT =
   'The newest backup has no moment, so `restore --to latest` would return an older state. ' +
-  'That backup has not finished, or its objects were deleted. Run `vlog-dr backup` to record a new moment.';
+  'That backup has not finished, was limited by --log, or has lost objects. Run `vlog-dr backup` to record a new moment.';
 const PUT_BACK = 'Put it back from an earlier version or a replica of the bucket.';
 const DAMAGED_MOMENTS =
   'No backup replaces a damaged object under moments/. ' +
@@ -108,15 +108,14 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const ids = [connection.cluster.clusterId, ...sources.map(({ clusterId }) => clusterId as ClusterId)];
   const hasObjects = own.logs.some(({ data }) => data?.objects);
   const needsMoment = archive !== undefined && (hasObjects || sources.length > 0);
-  const [problems, hasMoment, isMomentLost, leftovers] = await Promise.all([
+  const [problems, latest, leftovers] = await Promise.all([
     checkDocuments(connection, ids),
-    !needsMoment || canRestoreLatest(connection, hasObjects),
-    needsMoment && hasLostNewestMoment(archive, app.clock),
+    needsMoment && verifyLatest(connection.cluster, openPoints(connection), [...results.keys()]),
     // No backup can repair such a batch, and none needs to, so it does not fail the check.
     archive === undefined ? [] : findDamagedLeftovers(archive),
   ]);
-  if (!hasMoment) problems.push(NO_MOMENT);
-  else if (isMomentLost) problems.push(LOST_MOMENT);
+  if (latest === 'none') problems.push(NO_MOMENT);
+  if (latest === 'older') problems.push(LOST_MOMENT);
   const unneeded = leftovers.map(
     ({ key, problem }) => `${key} is damaged: ${toSentence(problem)} ${LEFTOVER}`,
   );
@@ -184,16 +183,6 @@ async function checkIdentity(connection: Connection): Promise<string[]> {
     if (!(error instanceof DrError && error.code === 'E_BAD_SNAPSHOT')) throw error;
     return [`${error.message} ${PUT_BACK}`];
   }
-}
-
-/** The moments of a replaced cluster do not make up for those of the current one, once that has backed up later entries. */
-async function canRestoreLatest(connection: Connection, hasObjects: boolean): Promise<boolean> {
-  const { clusterId, name } = connection.cluster;
-  const latest = await ignoreDrError(() =>
-    previewLatest(openPoints(connection), { clusterId, name, isLost: true }),
-  );
-  if (latest === undefined) return !hasObjects;
-  return latest.objection?.code !== 'E_NOT_RESTORABLE' || latest.objection.context.successor !== clusterId;
 }
 
 /** The backups of logs that are still empty have no data objects, but a moment or a restore point. */

@@ -1,7 +1,5 @@
 import { grouped } from '../../../core/compare.ts';
 import { TaskPool, toArray } from '../../../system/concurrency.ts';
-import type { Clock } from '../../../system/ports.ts';
-import { pollUntil } from '../../../system/retry.ts';
 import { type Repository, readUnlessNewer } from '../../repository.ts';
 import { listPeriodKeys, type PeriodFilter, type SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
 import type { ArchiveLocation } from '../location.ts';
@@ -105,15 +103,6 @@ async function describePeriods(
       keys,
     };
   });
-}
-
-/** A running backup or follower writes its first batch soon after its markers. */
-const FIRST_BATCH = { forMs: 10_000, everyMs: 1_000 };
-
-/** Whether only the markers of the newest period are left. */
-export function hasLostNewestMoment(location: ArchiveLocation, clock: Clock): Promise<boolean> {
-  const isEmpty = async () => (await listPeriods(location)).at(-1)?.sources.length === 0;
-  return pollUntil(clock, FIRST_BATCH, isEmpty, (found) => !found);
 }
 
 function groupByPeriod(

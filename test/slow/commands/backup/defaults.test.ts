@@ -55,7 +55,8 @@ test('without any option, a backup of two busy logs brings back every earlier en
   await expect.poll(() => Math.min(...Object.values(acknowledged)), { timeout: 60_000 }).toBeGreaterThan(10);
   const before = { ...acknowledged };
   const backUp = async () => {
-    for (const command of ['backup', 'backups verify']) await sandbox.must(0, ...command.split(' '));
+    for (const command of ['backup', 'backups verify', 'restore-point create', 'backups verify'])
+      await sandbox.must(0, ...command.split(' '));
   };
   await backUp().finally(() => {
     isBusy = false;
@@ -183,6 +184,8 @@ test.each([
   ['its markers remain', /\.(batch|index)$/, false],
   ['one marker remains', /\.(batch|index|single)$/, false],
   ['a follower has run before', /\.(batch|index)$/, true],
+  ['only its entries remain', /\.(batch|index|single|open)$/, false],
+  ['only its entries remain beside the moments of a follower', /\.(batch|index|single|open)$/, true],
 ])('a check fails if the newest backup has lost its moment, and %s', async (_, lost, wasFollowed) => {
   const { sandbox } = await start();
   const repository = `${sandbox.dir}.repo`;
@@ -195,5 +198,20 @@ test.each([
     if (lost.test(name) && !older.includes(name)) await rm(join(repository, name));
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain('The newest backup has no moment');
   await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'backups', 'verify');
+});
+
+test.each([
+  ['a moment', ['backup']],
+  ['a restore point', ['restore-point', 'create']],
+])('a check fails while a backup of one log is newer than %s', async (_, record) => {
+  const { sandbox } = await start();
+  await sandbox.must(0, ...record);
+  await sandbox.must(0, 'backup', '--log', '1');
+  await sandbox.must(0, 'backups', 'verify');
+  await sandbox.here(0, ['log', 'append', '1'], 'later\n');
+  await sandbox.must(0, 'backup', '--log', '1');
+  expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain('The newest backup has no moment');
+  await sandbox.must(0, ...record);
   await sandbox.must(0, 'backups', 'verify');
 });
