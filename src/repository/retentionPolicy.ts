@@ -2,6 +2,8 @@ import { z } from 'zod';
 import { canonicalJson } from '../core/canonical.ts';
 import { digestSchema, type Frozen } from '../core/codec/common.ts';
 import { ignorePortError } from '../core/errors.ts';
+import { listGaps } from '../core/moment.ts';
+import { DAY_MS } from '../core/quantities.ts';
 import { createObject } from './documents.ts';
 import { decodeSigned, encodeDocument, padded, withDigest } from './native/snapshots/format.ts';
 import { listed, type Repository, readUnlessNewer } from './repository.ts';
@@ -117,4 +119,22 @@ export async function findRetentionClock(
   const newest = backups.toSorted((a, b) => a.at - b.at).findLast(({ at }) => at <= now);
   if (newest === undefined) return now;
   return Math.min(newest.at, (await repository.storedAt?.(newest.key)) ?? Infinity);
+}
+
+/**
+ * Lengthens a follower's retention, so that a gap between two backups counts as at most `longestGapMs`. A directory has
+ * no clock of its own, so a clock that has jumped ahead looks like a long outage, and would otherwise expire all real
+ * backups at once. The ranges must be ascending.
+ */
+export function extendByGaps(
+  ranges: readonly { readonly from: number; readonly until: number }[],
+  { now, keepMs }: { readonly now: number; readonly keepMs: number },
+  longestGapMs = DAY_MS,
+): number {
+  const past = ranges.filter(({ from }) => from <= now);
+  const newestAt = Math.min(now, past.at(-1)?.until ?? now);
+  return listGaps(past).reduceRight(
+    (kept, { from, to }) => (newestAt - to < kept ? kept + Math.max(0, to - from - longestGapMs) : kept),
+    keepMs,
+  );
 }

@@ -183,6 +183,8 @@ async function findMetaStore(
   answers: readonly { readonly ident: NodeIdent }[],
   settings: readonly NodeSettings[],
 ): Promise<RestateConfigInput['metaStore']> {
+  if (settings.some(({ isInDynamoDb }) => isInDynamoDb))
+    throw usageError('The nodes keep their metadata in DynamoDB, which vlog-dr does not support.');
   const stated = options.list('etcd');
   // Collect every etcd address that any node lists, because a starting node can exit if just one of them is
   // down.

@@ -126,6 +126,7 @@ export interface NodeSettings {
   readonly baseDir?: string;
   /** Where the node's registers are stored, or `undefined` if it does not report that. */
   readonly store?: StoreKind;
+  readonly isInDynamoDb?: true;
   /** The addresses of the etcd that holds the registers. Empty if there is none. */
   readonly etcd: readonly string[];
   /** The addresses at which it looks for the built-in metadata store. */

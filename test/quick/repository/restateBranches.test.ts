@@ -136,3 +136,13 @@ test('a base whose snapshot is missing does not replace the intact base before i
   await prune(setup, 0);
   expect(await setup.baseTimes()).toEqual([45, 75]);
 });
+
+test("a clock that jumps a year ahead does not make the follower's prune delete the earlier moments", async () => {
+  const setup = await SampleArchive.filled();
+  const [day, before] = [86_400_000, await setup.baseTimes()];
+  await setup.addBase(365 * day);
+  await prune(setup, 7 * day, { now: 365 * day, isUnattended: true });
+  expect(await setup.baseTimes()).toEqual([...before, 365 * day]);
+  await prune(setup, 7 * day, { now: 365 * day });
+  expect(await setup.baseTimes()).not.toContain(before[0]);
+});

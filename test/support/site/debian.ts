@@ -8,13 +8,15 @@ let built: Promise<string> | undefined;
 
 /** Builds the Debian package once, and returns its path. `SITE_PACKAGE` names one that is already built. */
 export function buildPackage(): Promise<string> {
-  built ??= (async () => {
-    if (process.env.SITE_PACKAGE) return process.env.SITE_PACKAGE;
-    const out = join(ROOT, '.cache/site');
-    const files = await output(process.execPath, ['.build/release.js', '--this-node', '--out', out]);
-    return files.split('\n').filter((file) => file.endsWith('.deb'))[0];
-  })();
+  built ??= process.env.SITE_PACKAGE ? Promise.resolve(process.env.SITE_PACKAGE) : packageCheckout(ROOT);
   return built;
+}
+
+/** Returns the path of the Debian package of a built checkout. */
+export async function packageCheckout(root: string): Promise<string> {
+  const args = [join(root, '.build/release.js'), '--this-node', '--out', join(root, '.cache/site')];
+  const files = await output(process.execPath, args);
+  return files.split('\n').filter((file) => file.endsWith('.deb'))[0];
 }
 
 /** Turns a new host into a Debian system that knows the other hosts by name, and has never seen vlog-dr. */

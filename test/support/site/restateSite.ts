@@ -13,6 +13,7 @@ const SERVICE_PORT = 9080;
 /** Three Restate nodes that vlog-dr did not create, protected by the commands in docs/restate/setup.md. */
 export class RestateSite extends Site {
   readonly #hasEtcd: boolean;
+  #snapshots = '';
 
   constructor(metadata: 'etcd' | 'built-in') {
     super();
@@ -22,8 +23,8 @@ export class RestateSite extends Site {
   async start(): Promise<void> {
     await this.lab?.destroy();
     await this.provide(NODES, this.#hasEtcd ? 'etcd' : undefined);
-    const snapshots = `s3://${await this.s3.newBucket()}/orders`;
-    await this.on(NODES, (host) => this.#startNode(host, snapshots));
+    this.#snapshots = `s3://${await this.s3.newBucket()}/orders`;
+    await this.on(NODES, (host) => this.#startNode(host));
     await this.operator.type('dpkg -i ~/vlog-dr_*.deb', {}, [0]);
     await this.#deploy();
     this.names.set('NODE', 'n1');
@@ -31,11 +32,20 @@ export class RestateSite extends Site {
     const etcd = this.#hasEtcd ? MEMBERS.map((name) => ` --etcd http://${name}:2379`).join('') : '';
     this.names.set(
       's3://restate-snapshots/orders',
-      `${snapshots} --repo-endpoint ${this.s3.endpoint}${etcd}`,
+      `${this.#snapshots} --repo-endpoint ${this.s3.endpoint}${etcd}`,
     );
     await this.operator.type((await this.readManual('restate/setup.md')).join(''), {}, [0]);
     await this.application.start(NODES.map((name) => `http://${name}:8080`).join());
     await this.untilFollowerIsHealthy();
+  }
+
+  /** Destroys the nodes' hosts, and starts empty nodes on new ones. */
+  async replaceNodes(): Promise<void> {
+    await this.replaceHosts(...NODES);
+    await this.on(NODES, async (host) => {
+      await this.#startNode(host);
+      await until(`${host.name} to listen`, () => fetch(`http://${host.address}:5122/health`));
+    });
   }
 
   async #deploy(): Promise<void> {
@@ -55,7 +65,7 @@ export class RestateSite extends Site {
     }
   }
 
-  async #startNode(host: Host, snapshots: string): Promise<void> {
+  async #startNode(host: Host): Promise<void> {
     const roles = [
       'http-ingress',
       'admin',
@@ -87,7 +97,7 @@ export class RestateSite extends Site {
       type = "${this.#hasEtcd ? 'etcd' : 'replicated'}"
       addresses = ${JSON.stringify(stores)}
       [worker.snapshots]
-      destination = "${snapshots}"
+      destination = "${this.#snapshots}"
       aws-endpoint-url = "${this.s3.endpoint}"
       aws-allow-http = true`;
     await host.write('/etc/restate.toml', settings);

@@ -12,7 +12,7 @@ import { type S3, startS3 } from '../s3/s3.ts';
 import { TmuxTerminal } from '../tmux.ts';
 import { Application } from './application.ts';
 import { Bucket } from './bucket.ts';
-import { buildPackage, prepareDebian } from './debian.ts';
+import { buildPackage, packageCheckout, prepareDebian } from './debian.ts';
 import { type Desk, Operator } from './operator.ts';
 
 export const CONFIG = '/etc/vlog-dr/vlog-dr.yaml';
@@ -35,11 +35,16 @@ export class Site implements Desk {
   operator = new Operator(this);
   /** The names in the manual's examples, and the ones that a reader at this site would write instead. */
   readonly names = new Map<string, string>();
+  /** The checkout of an earlier release, whose package and manual the site uses until it is upgraded. */
+  release: string | undefined;
   #savedBucket: Bucket;
 
   /** Provides the things that the manual expects its reader to have. */
   async provide(servers: readonly string[], product?: Product): Promise<void> {
-    const [deb, s3] = await Promise.all([buildPackage(), startS3()]);
+    const [deb, s3] = await Promise.all([
+      this.release ? packageCheckout(this.release) : buildPackage(),
+      startS3(),
+    ]);
     this.s3 = s3;
     this.lab = await Lab.create();
     this.bucket = new Bucket(s3.newClient(), await s3.newBucket());
@@ -96,7 +101,21 @@ export class Site implements Desk {
   async readManual(page: string): Promise<string[]> {
     const adapt = (block: string) =>
       [...this.names].reduce((text, [from, to]) => text.replaceAll(from, to), block);
-    return (await readShellBlocks(page)).map(adapt);
+    return (await readShellBlocks(page, this.release)).map(adapt);
+  }
+
+  /** Installs the current package on the admin machine, and turns to the current manual. */
+  async upgradeTool(): Promise<void> {
+    const deb = await buildPackage();
+    await this.admin.run('rm /root/vlog-dr_*.deb');
+    await copyFile(deb, this.admin.path(`/root/${basename(deb)}`));
+    await this.operator.type('dpkg -i ~/vlog-dr_*.deb', {}, [0]);
+    this.release = undefined;
+  }
+
+  /** Leaves the admin machine with only the package, the keys and the credentials. */
+  async loseAdminFiles(): Promise<void> {
+    await this.admin.run(`rm -r ${CONFIG} /root/.local/state; find /var/lib/vlog-dr/ -mindepth 1 -delete`);
   }
 
   /** Destroys hosts, and boots new ones in their place. A member has its settings, but is not started. */

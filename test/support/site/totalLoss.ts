@@ -13,7 +13,7 @@ const ANSWERS = [
 ] as const;
 
 /** The servers' hosts keep their configuration, so they format the new disks with the first cluster's id. */
-async function destroyCluster(site: NativeSite): Promise<void> {
+export async function destroyCluster(site: NativeSite): Promise<void> {
   await Promise.all([site.replaceDisks(...SERVERS), site.replaceHosts(...MEMBERS)]);
   await site.startMembers(...MEMBERS);
 }
@@ -57,7 +57,7 @@ export const TWO_TOTAL_LOSSES: Scenario<NativeSite> = {
     await site.admin.run('systemctl kill --signal=KILL vlog-dr-backup; systemctl stop vlog-dr-backup');
     await site.application.progress();
     await destroyCluster(site);
-    await site.admin.run(`rm -r ${CONFIG} /root/.local/state; find /var/lib/vlog-dr/ -mindepth 1 -delete`);
+    await site.loseAdminFiles();
     const [recoverConfig] = await site.readManual('native/total-loss.md');
     // The first restore is recent, and the saved configuration is older, so that restore might have been a rehearsal.
     const answers = [...ANSWERS, [/Which one were your applications/, /^2\./]] as const;

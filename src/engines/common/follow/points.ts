@@ -1,6 +1,7 @@
 import { causeOf, ignorePortError, isFailure } from '../../../core/errors.ts';
+import { DAY_MS } from '../../../core/quantities.ts';
 import type { PointRef, RestorePoints } from '../../../repository/restorePoints.ts';
-import { findRetentionClock } from '../../../repository/retentionPolicy.ts';
+import { extendByGaps, findRetentionClock } from '../../../repository/retentionPolicy.ts';
 import { rest } from '../../../system/retry.ts';
 import { runTask, type TaskContext } from './loop.ts';
 import type { FollowEvent } from './status.ts';
@@ -132,7 +133,10 @@ export class PointKeeper {
     const limits = await this.#options.limits(cluster);
     const own = all.filter((ref) => limits.clusters.includes(ref.cluster));
     const now = await findRetentionClock(points.repository, own, clock.now());
-    return prunablePoints(own, { ...limits, now });
+    const times = own.map(({ at }) => ({ from: at, until: at }));
+    const longestGapMs = Math.max(DAY_MS, this.#options.everyMs);
+    const keepMs = extendByGaps(times, { now: clock.now(), keepMs: limits.keepMs }, longestGapMs);
+    return prunablePoints(own, { ...limits, keepMs, now });
   }
 }
 

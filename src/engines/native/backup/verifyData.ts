@@ -101,7 +101,7 @@ async function findMissing(resolver: Resolver, needs: readonly Need[]): Promise<
       const message =
         problem?.key === id
           ? `Positions ${from} to ${to} are read through this manifest, which is missing or damaged.`
-          : `The data object for positions ${from} to ${to} is missing.`;
+          : `The data object for positions ${from} to ${to} is missing or cannot be used.`;
       missing.set(`${id} ${message}`, { kind: 'data', id, message });
     }
   return [...missing.values()];

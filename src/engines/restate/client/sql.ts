@@ -166,6 +166,7 @@ export async function nodeSettings(query: Query): Promise<readonly NodeSettings[
         durabilityMode: settings.get('worker.durability-mode'),
         logWalDir: settings.get('log-server.rocksdb-wal-dir'),
       }),
+      ...(settings.get('metadata-client.type') === 'dynamo-db' && { isInDynamoDb: true as const }),
       ...(settings.get('auto-provision') === 'true' && { provisionsItself: true as const }),
       ...(settings.get('log-server.in-memory') === 'true' && { isLogInMemory: true as const }),
       ...omitUndefined({ defaultReplication: toReplication(settings.get('default-replication')) }),

@@ -170,6 +170,7 @@ export class Pruner {
       const plan = await planBranchesPrune(backups, fingerprint, {
         keepMs,
         sets,
+        isUnattended: true,
         now: clock.now(),
         lockedDays,
         outlines: this.outlines,

@@ -1,7 +1,6 @@
 import { smallest } from '../../../core/compare.ts';
 import type { LogId, Position } from '../../../core/ids.ts';
-import { listGaps } from '../../../core/moment.ts';
-import { DAY_MS } from '../../../core/quantities.ts';
+import { extendByGaps } from '../../retentionPolicy.ts';
 import type { LogArchive } from '../data/logArchive.ts';
 import { joinRanges } from './check.ts';
 import { toIncompleteKey, viewIncomplete } from './incomplete.ts';
@@ -49,19 +48,13 @@ export async function* planAllMomentsPrune(
     yield { ...prune, batches: prune.batches.map(stored), keys: prune.keys.map(stored) };
 }
 
-/**
- * A gap between two moments counts as at most one day. A directory has no clock of its own, so a clock that has
- * jumped ahead looks like a long outage, and would otherwise expire all real moments at once.
- */
-async function extendByGaps(location: ArchiveLocation, { now, keepMs }: MomentRetention): Promise<number> {
+async function listMomentRanges(
+  location: ArchiveLocation,
+  now: number,
+): Promise<ReturnType<typeof joinRanges>> {
   const { periods, skipped } = await outlinePeriods(location);
   const times = newestFirst(periods).map(({ firstAt, lastAt }) => ({ from: firstAt, until: lastAt }));
-  const ranges = joinRanges([...skipped.times, ...times].filter(({ from }) => from <= now));
-  const newestAt = Math.min(now, ranges.at(-1)?.until ?? now);
-  return listGaps(ranges).reduceRight(
-    (kept, { from, to }) => (newestAt - to < kept ? kept + Math.max(0, to - from - DAY_MS) : kept),
-    keepMs,
-  );
+  return joinRanges([...skipped.times, ...times].filter(({ from }) => from <= now));
 }
 
 /** The follower's prune, which no operator confirms. */
@@ -70,7 +63,7 @@ export async function pruneAllMoments(
   stored: MomentRetention,
   signal?: AbortSignal,
 ): Promise<void> {
-  const retention = { ...stored, keepMs: await extendByGaps(location, stored) };
+  const retention = { ...stored, keepMs: extendByGaps(await listMomentRanges(location, stored.now), stored) };
   const { complete, incomplete } = await splitRetention(location, retention);
   await pruneMoments(location, complete, signal);
   if (incomplete !== undefined) await pruneMoments(viewIncomplete(location), incomplete, signal);

@@ -1,6 +1,6 @@
 import { mapAhead } from '../../../system/concurrency.ts';
 import { KnownDamage } from '../../checks/knownDamage.ts';
-import { findRetentionClock } from '../../retentionPolicy.ts';
+import { extendByGaps, findRetentionClock } from '../../retentionPolicy.ts';
 import { type BaseRef, Bases } from '../bases/bases.ts';
 import { type Branch, isRenamed, listAncestry, readClusterName } from '../bases/branches.ts';
 import type { SetBackups } from '../registerSets.ts';
@@ -23,6 +23,8 @@ export interface BranchesPolicy {
   readonly keepBases?: number | undefined;
   /** Without it, all register sets are kept. */
   readonly sets?: { readonly keep: number; readonly keepMs: number } | undefined;
+  /** True for the follower's prune, which no operator confirms. See `extendByGaps`. */
+  readonly isUnattended?: boolean;
   /** This machine's time. */
   readonly now: number;
   /** The days of `repository.retention`. */
@@ -97,7 +99,7 @@ export async function planBranchesPrune(
   policy: BranchesPolicy,
 ): Promise<BranchesPrune> {
   const { repository } = backups;
-  const { now, lockedDays, keepMs, keepBases, sets } = policy;
+  const { now, lockedDays, keepBases, sets } = policy;
   const retained = await listRetainedBranches(backups, current);
   const bases = retained.toReversed().flatMap((branch) => branch.bases);
   const countedFrom = await findRetentionClock(
@@ -107,6 +109,10 @@ export async function planBranchesPrune(
       : (await backups.list(current)).map(({ key, takenAt }) => ({ key, at: takenAt })),
     now,
   );
+  const times = bases.map(({ at }) => ({ from: at, until: at }));
+  const extend = (ms: number): number =>
+    policy.isUnattended ? extendByGaps(times, { now, keepMs: ms }) : ms;
+  const keepMs = extend(policy.keepMs);
   const byCount =
     keepBases === undefined ? now : ((await listMoments(backups, retained)).at(-keepBases) ?? 0);
   const rangeStart = Math.min(byCount, keepMs === 0 ? now : countedFrom - keepMs);
@@ -128,7 +134,7 @@ export async function planBranchesPrune(
       sets: sets && {
         backups,
         keep: Math.max(0, sets.keep - newerSets),
-        keepFrom: before(sets.keepMs),
+        keepFrom: before(extend(sets.keepMs)),
         isSuperseded: hasNewerStoreSet,
       },
     });

@@ -30,7 +30,7 @@ test('pruning keeps the newest points, recent points and named points', () => {
  */
 function keeperIn(
   repository: MemoryRepository,
-  { stopAt, failing = [] }: { readonly stopAt: number; readonly failing?: readonly number[] },
+  { stopAt, failing = [], keepMs = 0 }: { stopAt: number; failing?: readonly number[]; keepMs?: number },
 ) {
   const clock = new VirtualClock();
   const random = new SeededRandom();
@@ -64,7 +64,7 @@ function keeperIn(
     alarms: new Alarms(emit),
     reporter: { warn: (message: string) => void warnings.push(message) },
   };
-  const limits = async () => ({ keep: 2, keepMs: 0, clusters: [CLUSTER_ID] });
+  const limits = async () => ({ keep: 2, keepMs, clusters: [CLUSTER_ID] });
   const keeper = () => new PointKeeper(deps, { everyMs: 15 * MINUTE, limits });
   return { keeper, clock, points, events, warnings, calls, write, stop: stop.signal };
 }
@@ -107,4 +107,16 @@ test('does not postpone the next point because of a point with a future timestam
   await write(clock.now() + 10 * 24 * 60 * MINUTE);
   await keeper().run(stop);
   expect(calls).toEqual([0, 15]);
+});
+
+test('a clock that jumps a year ahead expires only one day of points', async () => {
+  const day = 24 * 60 * MINUTE;
+  const { keeper, clock, points, write, stop } = keeperIn(new MemoryRepository(), {
+    stopAt: 1,
+    keepMs: 3 * day,
+  });
+  const jumpedFrom = clock.now() - 365 * day;
+  for (const age of [5, 4, 3, 2, 1, 0]) await write(jumpedFrom - age * day);
+  await keeper().run(stop);
+  expect((await points.list()).map(({ at }) => (jumpedFrom - at) / day)).toEqual([2, 1, 0, -365]);
 });
