@@ -64,6 +64,11 @@ const LEFTOVER = 'No restore reads this batch, because its contents were stored 
 const SUPERSEDED = 'No recovery needs it, because a later backup of the registers is intact.';
 const NO_RECORDS =
   'These backups hold only metadata, and NO RECORD. `vlog-dr backup` saves the records. To check only the metadata, pass --no-data.';
+const NO_OWN_RECORDS =
+  'The current cluster has NO RECORD in the repository, so a restore would lose all work since it was restored. `vlog-dr backup` saves the records.';
+const LOST_OBJECTS =
+  'Put the missing or damaged objects back from an earlier version or a replica of the bucket. ' +
+  'To protect the present state, run `vlog-dr backup`. This check fails until the affected backups are repaired or deleted.';
 
 /** With more logs than this, logs in the same state share one line. */
 const MOST_ROWS = 20;
@@ -269,10 +274,8 @@ async function verifyRestate(
   const problems = branches.flatMap((branch) => branch.problems);
   const current = branches.find(({ state }) => state === 'current');
   const restate = { registerSets, restorable: current?.restorable ?? [], problems, branches };
-  const isEmpty =
-    options.flag('data') &&
-    problems.length === 0 &&
-    branches.every(({ restorable, restorePoints }) => restorable.length + restorePoints === 0);
+  const hasRecords = ({ restorable, restorePoints }: VerifiedBranch) => restorable.length + restorePoints > 0;
+  const isEmpty = options.flag('data') && problems.length === 0 && !(current && hasRecords(current));
   const ok = (current?.registerSets ?? 0) > 0 && problems.length === 0 && !isEmpty;
   const result: BackupsVerifyResult = {
     ok,
@@ -281,11 +284,16 @@ async function verifyRestate(
     restate,
     ...(!options.flag('data') && { isDataUnread: true }),
   };
-  const depth = options.flag('data') ? isEmpty && NO_RECORDS : UNREAD;
+  const depth = options.flag('data')
+    ? isEmpty && (branches.some(hasRecords) ? NO_OWN_RECORDS : NO_RECORDS)
+    : UNREAD;
+  const lacksAdvice = problems.some(({ key }) => /^restate-(bases|records)\//.test(key));
   const describe = (branch: VerifiedBranch): string[] => [
     `${plural(branch.registerSets, 'register set')}, ${plural(branch.problems.length, 'problem')}${options.flag('data') ? '' : '; snapshots and records not read'}`,
     ...archiveText({ ...branch, checkedAt: app.clock.now() }, branch.state),
   ];
-  app.out.result(result, () => listOf(...branchesText(branches, describe), depth).join('\n'));
+  app.out.result(result, () =>
+    listOf(...branchesText(branches, describe), lacksAdvice && LOST_OBJECTS, depth).join('\n'),
+  );
   return ok ? EXIT.done : EXIT.attention;
 }

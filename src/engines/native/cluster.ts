@@ -1,7 +1,7 @@
 import { omitUndefined } from '../../core/compare.ts';
 import type { Location } from '../../core/durability.ts';
 import { attempt, DrError, isPortError, NoChange, refusal } from '../../core/errors.ts';
-import type { ClusterId, LogId, ServerId } from '../../core/ids.ts';
+import type { ClusterId, LogId, Position, ServerId } from '../../core/ids.ts';
 import type { Chain } from '../../core/native/chain.ts';
 import type { EnsembleMember } from '../../core/native/ensemble.ts';
 import { refuseIfRestoring } from '../../core/native/restoreStatus.ts';
@@ -158,6 +158,8 @@ export interface DataBackup {
   readonly archive: LogArchive;
   /** Uploads only missing entries, instead of also rewriting small objects as larger ones. */
   readonly skipsMerging?: boolean;
+  /** The positions at which the backups of these logs stop. */
+  readonly ends?: ReadonlyMap<LogId, Position>;
   /** The objects that this backup has already uploaded again, because they were lost or damaged. */
   readonly replaced?: readonly { readonly logId: LogId; readonly sizeBytes: number }[];
 }

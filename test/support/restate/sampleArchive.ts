@@ -52,7 +52,7 @@ export class SampleArchive {
     }
   }
 
-  async addBase(at: number, { begunAt = at, isPoint = false } = {}): Promise<Base> {
+  async addBase(at: number, { begunAt = at, isPoint = false, history = undefined } = {}): Promise<Base> {
     const bytes = Buffer.from(`snapshot at ${at}`);
     const digest = sha256(bytes);
     await this.bases.writeChunk(bytes, digest);
@@ -76,7 +76,12 @@ export class SampleArchive {
       registers: {},
       writtenBy: 'test',
     } as const;
-    const base = await this.bases.write({ ...shared, kind: 'restate-base', logs });
+    const base = await this.bases.write({
+      ...shared,
+      kind: 'restate-base',
+      logs,
+      ...(history && { history }),
+    });
     if (isPoint)
       await new RestorePoints(this.repository).write({
         ...shared,

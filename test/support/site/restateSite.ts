@@ -1,3 +1,4 @@
+import { symlink } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { serverProgram } from '../../../src/engines/restate/nodes/local.ts';
 import { type Host, until } from '../hosts/host.ts';
@@ -37,6 +38,11 @@ export class RestateSite extends Site {
     await this.operator.type((await this.readManual('restate/setup.md')).join(''), {}, [0]);
     await this.application.start(NODES.map((name) => `http://${name}:8080`).join());
     await this.untilFollowerIsHealthy();
+  }
+
+  /** `doctor` asks for `restate-server` on the admin machine. */
+  async installServerProgram(): Promise<void> {
+    await symlink(await findProgramOnHosts(), join(this.admin.ownUsr, 'local/bin/restate-server'));
   }
 
   /** Destroys the nodes' hosts, and starts empty nodes on new ones. */
@@ -102,9 +108,13 @@ export class RestateSite extends Site {
       aws-allow-http = true`;
     await host.write('/etc/restate.toml', settings);
     await startService(host, 'restate-server', [
-      `ExecStart=${join(CHECKOUT, relative(ROOT, await serverProgram()))} -c /etc/restate.toml --no-logo`,
+      `ExecStart=${await findProgramOnHosts()} -c /etc/restate.toml --no-logo`,
       `Environment=${this.credentials.join(' ')}`,
       ...['User=restate', 'StateDirectory=restate', 'Restart=always', 'RestartSec=2', 'TimeoutStopSec=20'],
     ]);
   }
+}
+
+async function findProgramOnHosts(): Promise<string> {
+  return join(CHECKOUT, relative(ROOT, await serverProgram()));
 }

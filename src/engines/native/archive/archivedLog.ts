@@ -1,5 +1,5 @@
 import { type Span, spanAt, union, within, without } from '../../../core/archive.ts';
-import { largest, smallest } from '../../../core/compare.ts';
+import { largest, least, smallest } from '../../../core/compare.ts';
 import { ignorePortError } from '../../../core/errors.ts';
 import { type LogId, type LogletId, MAX_POSITION, type Position } from '../../../core/ids.ts';
 import { LIMITS } from '../../../core/limits.ts';
@@ -207,16 +207,18 @@ export class ArchivedLog {
   }
 
   /** The read with which `collect` will begin. */
-  planRead(): PlannedRead | undefined {
-    const { layout, committed: end } = this;
+  planRead(until?: Position): PlannedRead | undefined {
+    const { layout } = this;
+    const end = this.committed && least(this.committed, until);
     const [first] = layout === undefined || end === undefined ? [] : this.#listMissing({ layout, end });
     const segment = first && findSegment(this.chain, first.logletId);
     return segment && { segment, from: first.from, to: first.to };
   }
 
   /** Reads the committed entries that are not archived yet. The caller must store all of them. */
-  async collect(servers: Servers, into: Collected): Promise<void> {
-    const { logId, layout, committed: end } = this;
+  async collect(servers: Servers, into: Collected, until?: Position): Promise<void> {
+    const { logId, layout } = this;
+    const end = this.committed && least(this.committed, until);
     if (layout === undefined || end === undefined) return;
     for (const { logletId, setAside = 0, ...span } of this.#listMissing({ layout, end })) {
       const segment = findSegment(this.chain, logletId);

@@ -34,6 +34,8 @@ export interface ArchiverOptions extends PeriodLimits {
   readonly roundBytes: number;
   /** True for a single backup that no follower is expected to continue. */
   readonly isSingle: boolean;
+  /** Reads nothing beyond the next moment. `verifyLatest` takes such entries for a backup that has lost its moment. */
+  readonly endsAtMoment: boolean;
   /** The results of backups that have just run, which the first round need not repeat. */
   readonly saved: readonly LogDataBackup[];
 }
@@ -46,6 +48,7 @@ const DEFAULTS: ArchiverOptions = {
   periodMs: PERIOD_MS,
   periodBytes: 16 * MIB,
   isSingle: false,
+  endsAtMoment: false,
   saved: [],
 };
 /** A moment fails if a log was reconfigured since the chains were read, so older chains are read again. */
@@ -150,7 +153,7 @@ export class Archiver {
     const found = await this.#findMoment(finder, { overdue, eager, collected }, isLast);
     this.#refreshedAt = this.#clock.now();
     if (!isLast) this.#abandoned.check(watch);
-    const { runs, bytesLeft } = await this.#collect(watch, collected);
+    const { runs, bytesLeft } = await this.#collect(watch, collected, found);
     const hasMore = bytesLeft <= 0;
     const chosen = this.#chooseMoment(watch, found, { hasMore, overdue });
     const { obstacle, candidate } = splitChoice(chosen);
@@ -250,16 +253,23 @@ export class Archiver {
     });
   }
 
-  async #collect({ logs, tails }: LogWatch, collected: Collected): Promise<Collected> {
+  async #collect(
+    { logs, tails }: LogWatch,
+    collected: Collected,
+    found: Candidate | string,
+  ): Promise<Collected> {
+    const next = this.#waiting ?? (typeof found === 'string' ? undefined : found);
+    const findEnd = ({ logId }: ArchivedLog) =>
+      this.#options.endsAtMoment ? next?.logs.get(logId)?.end : undefined;
     const behind = [...logs.values()].filter((log) => !log.isCaughtUp);
     // Another log comes first in each round, so that a backlog starves none.
     this.#rounds += 1;
     behind.push(...behind.splice(0, this.#rounds % Math.max(1, behind.length)));
-    const reads = behind.flatMap((log) => log.planRead() ?? []);
+    const reads = behind.flatMap((log) => log.planRead(findEnd(log)) ?? []);
     const servers = await prefetch(tails.responsive, reads);
     // The entries that were read count as archived, so one log's failure must not end the round.
     await TaskPool.each(behind, this.#readsAtATime, (log) =>
-      log.collect(servers, collected).catch(asFailure),
+      log.collect(servers, collected, findEnd(log)).catch(asFailure),
     );
     // With large entries, further reads would only be discarded.
     const largest = collected.runs.reduce((most, { bytes }) => Math.max(most, bytes.length), 0);

@@ -41,7 +41,7 @@ export async function recordMoment(
   const archiver = new Archiver(
     { cluster, archive: archive.withRepository(intact), writtenBy },
     // A single backup must not hide that a follower has died.
-    { incompleteAfterMs: patienceMs, isSingle: !newest?.isFollowed, saved },
+    { incompleteAfterMs: patienceMs, isSingle: !newest?.isFollowed, endsAtMoment: true, saved },
   );
   try {
     let deadline: number | undefined;

@@ -1,9 +1,9 @@
 import { z } from 'zod';
 import { type DataObject, type Span, union, without } from '../../../core/archive.ts';
 import { positionSchema } from '../../../core/codec/common.ts';
-import { grouped, sumBy } from '../../../core/compare.ts';
+import { grouped, largest, smallest, sumBy } from '../../../core/compare.ts';
 import { DrError, messageOf } from '../../../core/errors.ts';
-import type { LogId, LogletId } from '../../../core/ids.ts';
+import { type LogId, type LogletId, MAX_POSITION } from '../../../core/ids.ts';
 import type { Chain, Segment } from '../../../core/native/chain.ts';
 import { plural } from '../../../core/text.ts';
 import { describeReplies } from '../../../log/askAll.ts';
@@ -90,8 +90,11 @@ async function backupChain(
   const pool = new TaskPool(SEGMENTS);
   const done: SegmentOutcome[] = [];
   const doubts: Doubt[] = [];
-  for (const { segment, determined: wanted, final, doubt } of extents) {
+  const limit = deps.ends?.get(chain.logId) ?? MAX_POSITION;
+  for (const { segment, determined, final: isFinal, doubt } of extents) {
     const { index, end } = segment;
+    const wanted = { ...determined, to: smallest(determined.to, largest(determined.from, limit)) };
+    const final = isFinal && wanted.to === determined.to;
     if (end !== undefined && end <= wanted.from) continue;
     if (end !== undefined && isHeld(held, segment, wanted)) {
       done.push({ index, wanted: { ...wanted, to: end }, missing: [], unread: [], whole: true });

@@ -131,10 +131,9 @@ async function isSuperseded(
 }
 
 async function saveLogs(deps: DataBackup, moment: readonly LogAtMoment[]): Promise<PointLog[] | Overtaken> {
-  const copied = await backupData(
-    deps,
-    moment.map(({ chain }) => chain.logId),
-  );
+  // Entries beyond the newest cut are the sign of a backup that has lost its moment (`verifyLatest`).
+  const ends = new Map(moment.map(({ chain, end }) => [chain.logId, end]));
+  const copied = await backupData({ ...deps, ends }, [...ends.keys()]);
   // The objects of such a log cover its positions, but with other entries than the log has now.
   const conflict = copied.find(({ problem }) => problem?.code === 'E_CONTRADICTION');
   if (conflict?.problem !== undefined)

@@ -1,9 +1,13 @@
 import { grouped } from '../../../core/compare.ts';
 import { ignoreDrError } from '../../../core/errors.ts';
 import { logletOfKey, objectOfKey } from '../../../repository/native/data/format.ts';
-import { type ArchiveLocation, listPeriods } from '../../../repository/native/moments/periods.ts';
+import {
+  type ArchiveLocation,
+  listPeriods,
+  type Period,
+} from '../../../repository/native/moments/periods.ts';
 import type { Repository } from '../../../repository/repository.ts';
-import { RestorePoints } from '../../../repository/restorePoints.ts';
+import type { RestorePoints } from '../../../repository/restorePoints.ts';
 import { TaskPool } from '../../../system/concurrency.ts';
 import { pollUntil } from '../../../system/retry.ts';
 import type { Cluster } from '../cluster.ts';
@@ -24,19 +28,22 @@ export async function verifyLatest(
   keys: readonly string[],
 ): Promise<LatestVerdict> {
   const location = { repository: points.repository, clusterId };
-  const hasOnlyMarkers = async () => (await listPeriods(location)).at(-1)?.sources.length === 0;
-  const [latest, isEmptied] = await Promise.all([
-    ignoreDrError(() => previewLatest(points, { clusterId, name, isLost: true })),
-    pollUntil(clock, NEXT_MOMENT, hasOnlyMarkers, (found) => !found),
-  ]);
-  if (latest === undefined ? keys.some(objectOfKey) : isOvertaken(latest, location)) return 'none';
-  if (isEmptied) return 'older';
-  if (latest?.cut.cluster.id !== clusterId) return 'newest';
-  // The backup of a busy log also stores entries beyond its moment, but it stores the moment after them.
-  const entriesAt = await findLastStoredAt(points.repository, listLastBeyond(latest.cut, keys));
-  if (entriesAt === 0) return 'newest';
-  const isRecorded = async () => (await findLastRecordedAt(location)) >= entriesAt;
-  return (await pollUntil(clock, NEXT_MOMENT, isRecorded)) ? 'newest' : 'older';
+  const preview = () => ignoreDrError(() => previewLatest(points, { clusterId, name, isLost: true }));
+  const judge = async (): Promise<LatestVerdict> => {
+    const [latest, periods] = await Promise.all([preview(), listPeriods(location)]);
+    if (latest === undefined ? keys.some(objectOfKey) : isOvertaken(latest, location)) return 'none';
+    if (periods.at(-1)?.sources.length === 0) return 'older';
+    const later = latest?.cut.cluster.id === clusterId ? listLastBeyond(latest.cut, keys) : [];
+    if (later.length === 0) return 'newest';
+    // Only a follower stores entries beyond its newest moment, and it writes a batch or an index after them.
+    if (!periods.at(-1)?.isFollowed) return 'older';
+    const [entriesAt, recordedAt] = await Promise.all([
+      findLastStoredAt(points.repository, later),
+      findLastStoredAt(points.repository, listLastWritten(periods)),
+    ]);
+    return entriesAt > recordedAt ? 'older' : 'newest';
+  };
+  return await pollUntil(clock, NEXT_MOMENT, judge, (verdict) => verdict !== 'older');
 }
 
 /** The moments of a replaced cluster do not make up for those of the current one, once that has backed up later entries. */
@@ -54,20 +61,11 @@ function listLastBeyond({ logs }: StoredCut, keys: readonly string[]): string[] 
   return [...byLoglet.values()].flatMap((own) => own.slice(-1));
 }
 
-/** Finds when the repository last stored a batch, an index or a restore point of the cluster. */
-async function findLastRecordedAt(location: ArchiveLocation): Promise<number> {
-  const { repository, clusterId } = location;
-  const [periods, points] = await Promise.all([
-    listPeriods(location),
-    new RestorePoints(repository).list(clusterId),
-  ]);
-  // The periods of several writers overlap, so the one that began last need not have ended last.
+/** The periods of several writers overlap, so the one that began last need not have ended last. */
+function listLastWritten(periods: readonly Period[]): string[] {
   const lastAt = periods.reduce((most, period) => Math.max(most, period.lastAt), 0);
   const recent = periods.filter((one) => one.isOpen || one.lastAt === lastAt || one === periods.at(-1));
-  return await findLastStoredAt(repository, [
-    ...recent.flatMap(({ sources }) => sources.slice(-1)),
-    ...points.slice(-1).map(({ key }) => key),
-  ]);
+  return recent.flatMap(({ sources }) => sources.slice(-1));
 }
 
 /** Returns 0 if none of the objects exists. The times are by the repository's own clock. */

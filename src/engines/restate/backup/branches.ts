@@ -126,11 +126,12 @@ export async function verifyBranch(
   // The retention may leave an earlier branch without any restorable moment.
   const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
   const ofCurrent = report.state === 'current' ? await checkCurrent(backups, fingerprint) : [];
+  const others = ofCurrent.filter(({ key }) => ofArchive.every((problem) => problem.key !== key));
   return {
     ...report,
     registerSets: refs.length,
     restorable: [...verdict.restorable],
-    problems: [...ofOrigin, ...ofRetention, ...ofSets, ...ofArchive, ...ofCurrent].map(toProblemReport),
+    problems: [...ofOrigin, ...ofRetention, ...ofSets, ...ofArchive, ...others].map(toProblemReport),
     ...(superseded.length > 0 && { superseded }),
   };
 }

@@ -257,7 +257,7 @@ function notRestorable(
     damage.length > 0 ? damage.map(({ message }) => message) : ['The repository does not cover it.'];
   const alternative =
     latest === undefined
-      ? 'No earlier moment can be restored either.'
+      ? 'No earlier moment of this cluster can be restored either.'
       : `The latest moment that can still be restored is ${formatTime(latest)}.`;
   const run = mayBeStale ? 'To give up the later work instead, run' : 'Run';
   const advice =

@@ -1,5 +1,6 @@
 import { KnownDamage } from '../../checks/knownDamage.ts';
 import { toMissing } from '../../checks/problem.ts';
+import { findArchiveEnd } from './archiveEnd.ts';
 import { ArchiveCheck, type CheckedArchive } from './check.ts';
 import type { ArchiveProblem } from './format.ts';
 import type { RecordArchive } from './recordArchive.ts';
@@ -30,7 +31,9 @@ export async function requireRestorable(
   { restorable, problems }: ArchiveVerdict,
 ): Promise<readonly ArchiveProblem[]> {
   if (problems.length > 0) return problems;
-  const newest = (await archive.listNumbers()).at(-1);
+  const [numbers, { beyond }] = await Promise.all([archive.listNumbers(), findArchiveEnd(archive)]);
+  if (beyond.length > 0) return beyond;
+  const newest = numbers.at(-1);
   if (newest === undefined || restorable.some(({ history }) => history === newest)) return [];
   const problem =
     'No base is continued by the newest archived records, so they cannot be restored. If this repository is a ' +

@@ -11,6 +11,7 @@ import { destroyCluster } from '../../../support/site/totalLoss.ts';
 
 /** The changelog asks for these after an upgrade. */
 const CHECKS = ['backups verify', 'verify', 'assess', 'doctor'];
+const CONFIRMING = { answers: [[/addresses belong to the cluster/, 'y']] } as const;
 
 /** Returns a time at which the application was idle, and the number of its entries until then. */
 async function markMoment({ application }: Site) {
@@ -78,7 +79,7 @@ describeWith(
           await site.admin.run('systemctl kill --signal=KILL vlog-dr-backup; systemctl stop vlog-dr-backup');
           await destroyCluster(site);
           await site.loseAdminFiles();
-          await operator.type((await site.readManual('native/total-loss.md'))[0], {}, [0]);
+          await operator.type((await site.readManual('native/total-loss.md'))[0], CONFIRMING, [0]);
           await restore(site, marked);
         },
       });
@@ -89,6 +90,7 @@ describeWith(
         name: 'upgraded-restate',
         playbooks: [],
         async play(site, operator) {
+          await site.installServerProgram();
           await operator.type('until vlog-dr backups verify --data; do sleep 2; done', {}, [0]);
           const marked = await markMoment(site);
           await site.upgradeTool();
@@ -102,7 +104,7 @@ describeWith(
           await site.loseAdminFiles();
           const repository = `s3://${site.bucket.name}/orders --repo-endpoint ${site.s3.endpoint}`;
           const init = `vlog-dr init --from-repository ${repository} --out ${CONFIG} && chmod g+r ${CONFIG}`;
-          await operator.type(init, { answers: [[/settings/, 'y']] }, [0]);
+          await operator.type(init, CONFIRMING, [0]);
           await restore(site, marked);
         },
       });

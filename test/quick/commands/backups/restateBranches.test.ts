@@ -67,3 +67,17 @@ test('a damaged backup of the registers has advice, and fails the check until a 
   expect(await verify()).toMatchObject({ code: 0, stderr: expect.stringContaining(`${key} is damaged`) });
   expect(await run('backups', 'list')).toMatchObject({ code: 0, stdout: expect.stringContaining('DAMAGED') });
 });
+
+test('the backups of a replaced cluster do not make up for the lost records of the current one', async () => {
+  const restored = await addBranch(sample.repository, { fingerprint: 8n, replaces: 7n, restoredAt: 200 });
+  await restored.addBase(250, { history: 1 });
+  const verify = async () => {
+    const { code, stdout } = await run('backups', 'verify');
+    return [code, stdout.replace(/\s+/g, ' ')];
+  };
+  expect(await verify()).toEqual([0, expect.any(String)]);
+  await rm(join(dir, 'repo/restate-records/8'), { recursive: true });
+  expect(await verify()).toEqual([3, expect.stringMatching(/records end before this base.*Put the missing/)]);
+  await rm(join(dir, 'repo/restate-bases/8/bases'), { recursive: true });
+  expect(await verify()).toEqual([3, expect.stringContaining('The current cluster has NO RECORD')]);
+});

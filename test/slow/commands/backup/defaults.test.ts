@@ -1,4 +1,4 @@
-import { readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { readdir, rename, rm, symlink, utimes, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
@@ -196,6 +196,9 @@ test.each([
   await sandbox.must(0, 'backup');
   for (const name of await readdir(repository, { recursive: true }))
     if (lost.test(name) && !older.includes(name)) await rm(join(repository, name));
+  // A copy of a repository does not keep the times of its objects.
+  for (const name of wasFollowed ? [] : await readdir(repository, { recursive: true }))
+    await utimes(join(repository, name), 1, 1);
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain('The newest backup has no moment');
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'backups', 'verify');

@@ -5,8 +5,11 @@ import { assessNative } from '../../../../../src/engines/assess/native.ts';
 import { awaitArchived } from '../../../../../src/engines/native/archive/beforeTrim.ts';
 import { recordMoment } from '../../../../../src/engines/native/archive/recordMoment.ts';
 import { backupData } from '../../../../../src/engines/native/backup/backupData.ts';
+import { createNativePoint } from '../../../../../src/engines/native/backup/createPoint.ts';
 import { findArchivedMoment } from '../../../../../src/repository/native/moments/moments.ts';
 import { pruneAllMoments } from '../../../../../src/repository/native/moments/retention.ts';
+import { RestorePoints } from '../../../../../src/repository/restorePoints.ts';
+import { withMethods } from '../../../../../src/system/ports.ts';
 import { LOG, payloads } from '../../../../support/cluster.ts';
 import { EVERY_LAYOUT, logEndingIn } from '../../../../support/logletKinds.ts';
 import { archivedLog } from '../../../../support/nativeArchive.ts';
@@ -83,3 +86,36 @@ test('a clock that jumps a year ahead does not expire the moments of the last da
   const exists = async (at: number) => (await findArchivedMoment(archive, { at })).moment?.at === at;
   expect([await exists(times[0]), await exists(times[5])]).toEqual([false, true]);
 });
+
+test.each([10, 1_000_000])(
+  'a backup and a restore point of busy logs store no entry beyond their cuts, with entries of %i bytes',
+  async (size) => {
+    const world = await logEndingIn('native');
+    const { cluster, ops, archive } = world;
+    const other = cluster.client({ logId: logId('2'), logServers: ops.logServers });
+    await other.create({ clusterId: cluster.clusterId });
+    const append = async (count: number) => {
+      for (let index = 0; index < count; index += 1) {
+        await world.append('x'.repeat(size));
+        await other.append(payloads('y'.repeat(size)));
+      }
+    };
+    // Both logs grow before each read of a register, and so right after every pause.
+    const metaStore = withMethods(ops.metaStore, {
+      get: (id) => append(1).then(() => ops.metaStore.get(id)),
+      marks: () => append(1).then(() => ops.metaStore.marks()),
+    });
+    const deps = { cluster: { ...ops, metaStore }, archive, writtenBy: 'a test' };
+    const listStored = async () =>
+      (await archive.loglets()).flatMap(({ to, hasManifest }) => (hasManifest ? [] : to)).sort();
+
+    const saved = await backupData({ cluster: ops, archive }, [LOG, logId('2')]);
+    await append(8);
+    await recordMoment(deps, saved);
+    const { moment } = await findArchivedMoment(archive);
+    expect(await listStored()).toEqual([...moment.logs.values()].map(({ end }) => end).sort());
+
+    const { point } = await createNativePoint({ ...deps, points: new RestorePoints(archive.repository) });
+    expect(await listStored()).toEqual(point.logs.map(({ end }) => end).sort());
+  },
+);
