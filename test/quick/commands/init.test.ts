@@ -9,6 +9,7 @@ import { draftConfig } from '../../../src/config/draft.ts';
 import { DrError } from '../../../src/core/errors.ts';
 import type { Drivers } from '../../../src/engines/clusters/drivers.ts';
 import { BackupsWithConfig } from '../../../src/engines/restate/backup/savedConfig.ts';
+import { nodeSettings } from '../../../src/engines/restate/client/sql.ts';
 import { saveConfig } from '../../../src/repository/identity.ts';
 import type { Repository } from '../../../src/repository/repository.ts';
 import { writeOrigin } from '../../../src/repository/restate/bases/origins.ts';
@@ -57,6 +58,7 @@ async function runInit(
   values: Readonly<Record<string, unknown>>,
   repository?: Repository,
   interactive = true,
+  nodes = {},
 ) {
   const seen = { file: '', text: '', warnings: [] as string[], shown: '' };
   const cluster = runningCluster(clusterRegisters(FINGERPRINT));
@@ -79,7 +81,7 @@ async function runInit(
     openRepository: async ({ url }: { url: string }) =>
       (url.includes('lab') && repository) || new MemoryRepository(),
     openLogServer: async () => ({ status: async () => status, inventory: () => [] }),
-    openRestate: async () => ({ ...cluster, observeNode: () => cluster.observeNode('http://n1/') }),
+    openRestate: async () => ({ ...cluster, ...nodes, observeNode: () => cluster.observeNode('http://n1/') }),
     openKubernetes: async ({ context }: { context?: string }) => {
       const locate = async () => [{ name: 'n1', address: 'http://n1:5122' }];
       return { cluster, discovery: { context, locate } };
@@ -183,6 +185,13 @@ describe('no flag is dropped silently', () => {
       { url: URL, endpoint: 'http://store:9000', region: 'r1' },
     ]);
   });
+});
+
+test('a Restate cluster with its metadata in DynamoDB is refused', async () => {
+  const rows = [{ plain_node_id: 'N1', key: 'metadata-client.type', value: 'dynamo-db' }];
+  const nodes = { settings: () => nodeSettings(async () => rows) };
+  const values = { driver: 'restate', address: 'http://n1/', repository: URL };
+  await expect(runInit(values, undefined, true, nodes)).rejects.toThrow('in DynamoDB');
 });
 
 describe('init --from-repository', () => {
