@@ -11,7 +11,7 @@ import { destroyCluster } from '../../../support/site/totalLoss.ts';
 
 /** The changelog asks for these after an upgrade. */
 const CHECKS = ['backups verify', 'verify', 'assess', 'doctor'];
-const CONFIRMING = { answers: [[/addresses belong to the cluster/, 'y']] } as const;
+const CONFIRMING = { answers: [[/these addresses/, 'y']] } as const;
 
 /** Returns a time at which the application was idle, and the number of its entries until then. */
 async function markMoment({ application }: Site) {
@@ -91,6 +91,9 @@ describeWith(
         playbooks: [],
         async play(site, operator) {
           await site.installServerProgram();
+          await site.admin.run(
+            `sed -i '1i processControl: {kind: systemd, automatic: true, sudo: true}' ${CONFIG}`,
+          );
           await operator.type('until vlog-dr backups verify --data; do sleep 2; done', {}, [0]);
           const marked = await markMoment(site);
           await site.upgradeTool();
