@@ -143,6 +143,6 @@ function describeSkew(skewMs: number): string {
   const apart = `${durationText(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'}`;
   return (
     `This machine's clock is ${apart} the nodes' clocks. ` +
-    "Backups are not affected, because they use the nodes' time. Correct the clock that is wrong."
+    "The restorable moments are not affected, because they use the nodes' time. Correct the clock that is wrong."
   );
 }
