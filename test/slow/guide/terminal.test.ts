@@ -160,9 +160,7 @@ describeWith('tmux', 'an operator at a terminal of 80 columns and 24 lines', () 
       await terminal.asks(/to apply:/);
       await terminal.type('accept-loss 1');
       expect(await terminal.asks(/to apply:/)).toMatch(/That is not "sandbox"/);
-      await terminal.type('sandbox');
-      await terminal.asks(/to apply:/);
-      expect(await terminal.text()).toContain('Continue in a new loglet');
+      expect(await terminal.text()).toContain('This also confirms "Continue in a new loglet"');
       await terminal.type('sandbox');
       await terminal.shows(/^exit 3$/m);
       expect(await lastNodeset()).not.toContain(one);
