@@ -36,12 +36,15 @@ test('an old signed and encrypted archive is catalogued, repaired, merged and pr
   const countFrom = async (position: number) =>
     (await listObjects()).filter((name) => Number.parseInt(name, 10) === position).length;
   const readBackedUpEnd = async () => (await sandbox.hereJson(0, 'assess')).logs[0].data.upTo;
+  // No moment covers these objects until the follower has run.
+  const catalogue = async () =>
+    expect(await sandbox.here(3, ['backups', 'verify'])).toContain('has no moment');
 
-  await sandbox.here(0, ['backups', 'verify']);
+  await catalogue();
   await rm(join(dir, (await listObjects())[300]));
   // No follower would renew the catalogue, so `assess` does not rely on it.
   expect(await readBackedUpEnd()).toBe('300');
-  await sandbox.here(0, ['backups', 'verify']);
+  await catalogue();
 
   const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'), ['--data', '--verify-every', '2s']);
   onTestFinished(() => follower.kill());
