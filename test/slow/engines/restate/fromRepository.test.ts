@@ -86,8 +86,9 @@ describeWith('s3', 'without any copy of a volume', () => {
     expect(await sandbox.panics()).toEqual([]);
 
     await cli.must(0, 'backup', '--no-data');
-    expect(await cli.json(0, 'backups', 'verify', '--data')).toMatchObject({
-      restate: { branches: [{ state: 'replaced', restorePoints: 1 }, { state: 'current' }] },
+    // No object is damaged, but the restored cluster has no records of its own yet.
+    expect(await cli.json(3, 'backups', 'verify', '--data')).toMatchObject({
+      restate: { problems: [], branches: [{ state: 'replaced', restorePoints: 1 }, { state: 'current' }] },
     });
     await cli.must(0, 'backups', 'prune', '--keep', '1', '--apply', '--yes');
     await cli.must(0, 'restore-point', 'verify', 'p');
