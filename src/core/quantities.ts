@@ -89,3 +89,8 @@ function sumTerms(text: string, units: Units): number {
 export function secondsSince(at: number, now: number): number {
   return Math.max(0, Math.round((now - at) / 1_000));
 }
+
+/** Whether a timestamp is further ahead than the usual difference between two clocks explains. */
+export function isInFuture(at: number, now: number): boolean {
+  return at - now > 60_000;
+}

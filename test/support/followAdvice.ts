@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import { assess } from '../../src/commands/assess/native.ts';
 import { applyDismiss, planDismiss } from '../../src/commands/log/dismissal.ts';
 import { applyReconfigure } from '../../src/commands/reconfigure/apply.ts';
@@ -13,10 +14,14 @@ import { logletId, serverId } from '../../src/core/ids.ts';
 import { recordMoment } from '../../src/engines/native/archive/recordMoment.ts';
 import { backupNow } from '../../src/engines/native/backup/backupChains.ts';
 import { backupData } from '../../src/engines/native/backup/backupData.ts';
+import { verifyLatest } from '../../src/engines/native/backup/verifyLatest.ts';
 import type { Cluster } from '../../src/engines/native/cluster.ts';
 import { observeReconfigure } from '../../src/engines/native/reconfigure/observe.ts';
 import { observeSeal } from '../../src/engines/native/registers/seal.ts';
 import { verify } from '../../src/engines/native/verify/verify.ts';
+import { allDataPrefix } from '../../src/repository/native/data/format.ts';
+import { RestorePoints } from '../../src/repository/restorePoints.ts';
+import { toArray } from '../../src/system/concurrency.ts';
 import { LOG } from './cluster.ts';
 import { exportInMemory, memoryExports } from './memory/exports.ts';
 import { applied, planned } from './recovery.ts';
@@ -48,8 +53,16 @@ export async function followAdvice(cluster: Cluster, log = LOG): Promise<string[
 export async function backUpWithMoment(cluster: Cluster, log = LOG) {
   const deps = { cluster, archive: cluster.archive };
   const saved = await backupData(deps, [log]);
-  await recordMoment({ ...deps, writtenBy: 'test' }, saved);
+  const { at } = await recordMoment({ ...deps, writtenBy: 'test' }, saved);
+  // `backups verify` advises a backup, so that advice must work after any history.
+  if (at !== null) assert.equal(await judgeLatest(cluster), 'newest');
   return saved[0];
+}
+
+export async function judgeLatest(cluster: Cluster) {
+  const { archive } = cluster;
+  const keys = await toArray(archive.repository.list(allDataPrefix(archive.clusterId)));
+  return await verifyLatest(cluster, { archive, points: new RestorePoints(archive.repository) }, keys);
 }
 
 /** Lists the codes of the findings that ask for attention. */

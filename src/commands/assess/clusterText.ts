@@ -126,8 +126,8 @@ function backupText(assessment: Assessment): string {
 
 function pointText({ restorePoint }: Assessment): string[] {
   if (restorePoint === undefined) return [];
-  const { id, name, ageSeconds, checkedAt, problems = [] } = restorePoint;
-  const title = `${name ?? id}, ${ageText(ageSeconds)} old`;
+  const { id, name, ageSeconds, isDatedInFuture, checkedAt, problems = [] } = restorePoint;
+  const title = `${name ?? id}, ${isDatedInFuture ? 'of unknown age, because it is dated in the future' : `${ageText(ageSeconds)} old`}`;
   if (problems.length > 0 || checkedAt === undefined)
     return folded(`${title}; it cannot be restored`, 'Point       WARN  ');
   const state = `all its objects were listed at ${momentText(checkedAt)}, but not read`;

@@ -115,7 +115,8 @@ export const backupsVerifyCommand: Command<App, 'backups verify'> = async (app, 
   const needsMoment = archive !== undefined && (hasObjects || sources.length > 0);
   const [problems, latest, leftovers] = await Promise.all([
     checkDocuments(connection, ids),
-    needsMoment && verifyLatest(connection.cluster, openPoints(connection), [...results.keys()]),
+    needsMoment &&
+      verifyLatest(connection.cluster, { archive, points: openPoints(connection) }, [...results.keys()]),
     // No backup can repair such a batch, and none needs to, so it does not fail the check.
     archive === undefined ? [] : findDamagedLeftovers(archive),
   ]);

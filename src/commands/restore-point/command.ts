@@ -7,7 +7,7 @@ import { isFailure, usageError } from '../../core/errors.ts';
 import { clusterId } from '../../core/ids.ts';
 import { describeGap, formatTime, isTimeWord } from '../../core/moment.ts';
 import { offerIncomplete } from '../../core/native/incompleteMoment.ts';
-import { secondsSince } from '../../core/quantities.ts';
+import { isInFuture, secondsSince } from '../../core/quantities.ts';
 import { durationText, listOf, momentText } from '../../core/text.ts';
 import { openPoints } from '../../engines/clusters/connection.ts';
 import type { DescribedCluster } from '../../engines/common/ambiguousHistory.ts';
@@ -116,7 +116,7 @@ export const restorePointListCommand: Command<App> = async (app) => {
       name,
       id,
       momentText(at),
-      durationText(ageSeconds * 1_000),
+      isInFuture(at, now) ? 'dated in the future' : durationText(ageSeconds * 1_000),
       cluster,
     ]);
     return listOf(

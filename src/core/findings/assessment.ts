@@ -208,6 +208,8 @@ export const assessmentSchema = z.object({
       id: z.string(),
       name: z.string().exactOptional(),
       ageSeconds: z.number(),
+      /** A clock was ahead when this or an earlier point was created, so the point's age is unknown. */
+      isDatedInFuture: z.boolean().exactOptional(),
       /** When its objects were listed, and those that are unusable. */
       checkedAt: z.number().exactOptional(),
       problems: z.array(z.string()).exactOptional(),

@@ -1,7 +1,7 @@
 import { ignorePortError } from '../../core/errors.ts';
 import type { Assessment } from '../../core/findings/assessment.ts';
 import type { ClusterId } from '../../core/ids.ts';
-import { secondsSince } from '../../core/quantities.ts';
+import { isInFuture, secondsSince } from '../../core/quantities.ts';
 import { type CheckedCluster, openTestRestores } from '../../repository/checks/documents.ts';
 import { KnownDamage } from '../../repository/checks/knownDamage.ts';
 import { checkPoint } from '../../repository/checks/points.ts';
@@ -39,13 +39,14 @@ export async function newestPoint(
     if (newest === undefined) return {};
     const { id, name, at } = newest;
     const ageSeconds = secondsSince(at, now);
+    const dated = isInFuture(at, now) && { isDatedInFuture: true };
     const found = await checkPoint(await KnownDamage.read(repository, cluster), newest);
     const listedAt =
       typeof cluster === 'bigint'
         ? undefined
         : await findListedAt({ repository, clusterId: cluster as ClusterId });
     const checked = { checkedAt: listedAt ?? now, problems: found?.map(describeProblem) ?? [WITHOUT_DATA] };
-    return { restorePoint: { id, ageSeconds, ...(name !== undefined && { name }), ...checked } };
+    return { restorePoint: { id, ageSeconds, ...(name !== undefined && { name }), ...dated, ...checked } };
   } catch {
     return {};
   }

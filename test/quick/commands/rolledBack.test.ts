@@ -25,7 +25,13 @@ import { PrivateKey } from '../../../src/repository/signed/key.ts';
 import { SignedRepository } from '../../../src/repository/signed/signedRepository.ts';
 import { printedAssessment } from '../../support/assessment.ts';
 import { LOG, payloads, texts } from '../../support/cluster.ts';
-import { backUpWithMoment, followAdvice, openFindings, runCommand } from '../../support/followAdvice.ts';
+import {
+  backUpWithMoment,
+  followAdvice,
+  judgeLatest,
+  openFindings,
+  runCommand,
+} from '../../support/followAdvice.ts';
 import type { Layout } from '../../support/logletKinds.ts';
 import { EVERY_LAYOUT, logEndingIn } from '../../support/logletKinds.ts';
 import { MemoryMetaStore } from '../../support/memory/metaStore.ts';
@@ -79,6 +85,19 @@ describe.each(EVERY_LAYOUT)('a %s loglet that ends below its backup', (layout) =
     expect(await texts(client())).toEqual([...BACKED_UP, 'after']);
     expect(await openFindings(ops)).toEqual([]);
     expect(await backUp()).toMatchObject({ outcome: 'done' });
+  });
+
+  test('passes the check of the newest backup after a client has reused some of the positions', async () => {
+    const { ops, append, backUp } = await rolledBack(layout);
+    await append('x');
+    // This also checks the state before the lost entries are dismissed.
+    await backUpWithMoment(ops);
+    await followAdvice(ops);
+    await backUpWithMoment(ops);
+    expect(await judgeLatest(ops)).toBe('newest');
+    await append('y');
+    await backUp();
+    expect(await judgeLatest(ops)).toBe('older');
   });
 
   test('is recovered by restore alone', async () => {

@@ -69,7 +69,10 @@ function backupBox(assessment: Assessment): Markup {
     seconds === null ? 'age unknown' : `${durationText(seconds * 1_000)} old`;
   const chips = [chip(tone, `version ${lastVersion}`, age(ageSeconds))];
   if (restorePoint?.problems?.length) chips.push(chip('bad', 'restore point', 'damaged'));
-  else if (restorePoint) chips.push(chip('good', 'restore point', age(restorePoint.ageSeconds)));
+  else if (restorePoint)
+    chips.push(
+      chip('good', 'restore point', age(restorePoint.isDatedInFuture ? null : restorePoint.ageSeconds)),
+    );
   if (isOnlyMetadataSaved(assessment)) return box('warn', 'Backup: only metadata', chips);
   return box(tone, tone === 'warn' ? `Backup: ${behind} behind` : 'Backup', chips);
 }

@@ -153,7 +153,7 @@ export class Archiver {
     const found = await this.#findMoment(finder, { overdue, eager, collected }, isLast);
     this.#refreshedAt = this.#clock.now();
     if (!isLast) this.#abandoned.check(watch);
-    const { runs, bytesLeft } = await this.#collect(watch, collected, found);
+    const { runs, bytesLeft } = await this.#collect(watch, collected, this.#findLimit(found, isLast));
     const hasMore = bytesLeft <= 0;
     const chosen = this.#chooseMoment(watch, found, { hasMore, overdue });
     const { obstacle, candidate } = splitChoice(chosen);
@@ -253,14 +253,19 @@ export class Archiver {
     });
   }
 
+  /** Returns the moment at which the last round of a follower, or every round of a single backup, stops reading. */
+  #findLimit(found: Candidate | string, isLast: boolean): Candidate | undefined {
+    const newest = typeof found === 'string' ? undefined : found;
+    if (this.#options.endsAtMoment) return this.#waiting ?? newest;
+    return isLast ? newest : undefined;
+  }
+
   async #collect(
     { logs, tails }: LogWatch,
     collected: Collected,
-    found: Candidate | string,
+    limit: Candidate | undefined,
   ): Promise<Collected> {
-    const next = this.#waiting ?? (typeof found === 'string' ? undefined : found);
-    const findEnd = ({ logId }: ArchivedLog) =>
-      this.#options.endsAtMoment ? next?.logs.get(logId)?.end : undefined;
+    const findEnd = ({ logId }: ArchivedLog) => limit?.logs.get(logId)?.end;
     const behind = [...logs.values()].filter((log) => !log.isCaughtUp);
     // Another log comes first in each round, so that a backlog starves none.
     this.#rounds += 1;

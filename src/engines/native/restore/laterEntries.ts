@@ -1,4 +1,4 @@
-import { positionsIn, within, without } from '../../../core/archive.ts';
+import { positionsIn, type Span, within, without } from '../../../core/archive.ts';
 import { type NextCommand, nextCommand } from '../../../core/commandLine.ts';
 import { ascending, largest, smallest } from '../../../core/compare.ts';
 import { attempt, DrError, isPortError, usageError } from '../../../core/errors.ts';
@@ -59,24 +59,34 @@ function findFirstDisplaced(cut: CutLog, logletId: LogletId, chain: Chain | unde
   return largest(end, findEndInCut(cut, logletId) ?? 0n);
 }
 
+interface LaterRange extends Difference {
+  /** False if the newest chain snapshot leaves these entries out, as after a rollback. */
+  readonly isInLog: boolean;
+}
+
 /** Lists the backed-up entries of a log that a cut lacks, in the order in which they were appended. */
-async function listEntriesAfter(archive: LogArchive, logId: LogId, cut: CutLog): Promise<Difference[]> {
+export async function listEntriesAfter(
+  archive: LogArchive,
+  logId: LogId,
+  cut: CutLog = EMPTY_CUT,
+): Promise<LaterRange[]> {
   const loglets = new Set<LogletId>();
   for await (const named of archive.names(logId))
     if (named.kind === 'object' && named.object.to > (findEndInCut(cut, named.logletId) ?? 0n))
       loglets.add(named.logletId);
   if (loglets.size === 0) return [];
   const { chain } = (await findLastSnapshot(archive, await documentRefs(archive, logId))) ?? {};
-  const ranges: (Difference & { readonly order: Position })[] = [];
+  const ranges: (LaterRange & { readonly order: Position })[] = [];
   for (const logletId of loglets) {
-    const { index = 0, end = MAX_POSITION } = (chain && findSegment(chain, logletId)) ?? {};
+    const segment = chain && findSegment(chain, logletId);
+    const { index = 0, end = MAX_POSITION } = segment ?? {};
     const objects = await archive.objects(logId, logletId);
-    const spans = [
-      ...within({ from: findFirstAfter(cut, logletId, chain), to: end }, objects),
-      ...within({ from: findFirstDisplaced(cut, logletId, chain), to: MAX_POSITION }, objects),
-    ];
-    for (const span of spans)
-      ranges.push({ ...span, logId, logletId, index, objects, order: smallest(span.from, end) });
+    const add = (wanted: Span, isInLog: boolean): void => {
+      for (const span of within(wanted, objects))
+        ranges.push({ ...span, logId, logletId, index, objects, isInLog, order: smallest(span.from, end) });
+    };
+    add({ from: findFirstAfter(cut, logletId, chain), to: end }, segment !== undefined);
+    add({ from: findFirstDisplaced(cut, logletId, chain), to: MAX_POSITION }, false);
   }
   return ranges.sort((a, b) => ascending(a.order, b.order) || a.index - b.index);
 }
@@ -147,7 +157,7 @@ async function adviseAfterExport(
   );
   for (const logId of new Set(later.map((loglet) => loglet.logId).sort())) {
     const view = await viewWithBatches(source, logId);
-    const entries = await listEntriesAfter(view, logId, cuts.get(logId) ?? EMPTY_CUT);
+    const entries = await listEntriesAfter(view, logId, cuts.get(logId));
     if (entries.length > 0) return exportLaterCommand(clusterId, logId);
   }
   return nextCommand('verify');
@@ -180,7 +190,7 @@ export async function openLaterEntries(
     );
   const source = await viewWithBatches({ repository: archive.repository, clusterId: origin.source }, logId);
   const cut = origin.logs.find((log) => log.logId === logId);
-  const ranges = await listEntriesAfter(source, logId, cut ?? EMPTY_CUT);
+  const ranges = await listEntriesAfter(source, logId, cut);
   if (cut !== undefined) await warnOfReassigned(cluster, source, cut);
   const [first] = ranges;
   if (first === undefined) {

@@ -31,6 +31,7 @@ import { requireBackups } from '../connection.ts';
 import type { BackedUpRestate } from '../context.ts';
 import { theOnlyCluster } from '../moments/lineage/findBranch.ts';
 import { withReachableClusters } from '../moments/unlisted.ts';
+import { findLostPoint } from './lostPoint.ts';
 import { configPrefix, loadRestateConfig } from './savedConfig.ts';
 
 export interface BranchListing {
@@ -126,12 +127,16 @@ export async function verifyBranch(
   // The retention may leave an earlier branch without any restorable moment.
   const ofArchive = report.state === 'current' ? await requireRestorable(archive, verdict) : verdict.problems;
   const ofCurrent = report.state === 'current' ? await checkCurrent(backups, fingerprint) : [];
+  const isIntact = reading !== undefined && report.state === 'current' && ofArchive.length === 0;
+  const ofPoint = isIntact ? await findLostPoint(backups, fingerprint, reading.clock) : [];
   const others = ofCurrent.filter(({ key }) => ofArchive.every((problem) => problem.key !== key));
   return {
     ...report,
     registerSets: refs.length,
     restorable: [...verdict.restorable],
-    problems: [...ofOrigin, ...ofRetention, ...ofSets, ...ofArchive, ...others].map(toProblemReport),
+    problems: [...ofOrigin, ...ofRetention, ...ofSets, ...ofArchive, ...ofPoint, ...others].map(
+      toProblemReport,
+    ),
     ...(superseded.length > 0 && { superseded }),
   };
 }

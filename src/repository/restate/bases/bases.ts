@@ -33,24 +33,24 @@ export class Bases {
   readonly repository: Repository;
   readonly fingerprint: bigint;
   readonly chunksPrefix: string;
-  readonly #prefix: string;
+  readonly documentsPrefix: string;
 
   constructor(repository: Repository, fingerprint: bigint) {
     this.fingerprint = fingerprint;
     this.repository = repository;
-    this.#prefix = `restate-bases/${fingerprint}/`;
-    this.chunksPrefix = `${this.#prefix}chunks/`;
+    this.documentsPrefix = `restate-bases/${fingerprint}/bases/`;
+    this.chunksPrefix = `restate-bases/${fingerprint}/chunks/`;
   }
 
   /** Oldest first. */
   list(): Promise<BaseRef[]> {
-    return listed(this.repository, `${this.#prefix}bases/`, parseBaseKey);
+    return listed(this.repository, this.documentsPrefix, parseBaseKey);
   }
 
   /** The bases that no trusted key has signed, oldest first. */
   async listUntrusted(): Promise<BaseRef[]> {
     const { signed } = this.repository;
-    return signed ? await listed({ list: signed.listUntrusted }, `${this.#prefix}bases/`, parseBaseKey) : [];
+    return signed ? await listed({ list: signed.listUntrusted }, this.documentsPrefix, parseBaseKey) : [];
   }
 
   async read(ref: BaseRef): Promise<BaseItem> {
@@ -63,7 +63,7 @@ export class Bases {
   }
 
   refOf({ id, at }: Pick<Base, 'id' | 'at'>): BaseRef {
-    return { key: `${this.#prefix}bases/${padded(at, TIME_DIGITS)}-${id}.json`, id, at };
+    return { key: `${this.documentsPrefix}${padded(at, TIME_DIGITS)}-${id}.json`, id, at };
   }
 
   /** The base is durable when this resolves. Its chunks must have been written before. */

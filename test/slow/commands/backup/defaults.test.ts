@@ -197,7 +197,7 @@ test.each([
   for (const name of await readdir(repository, { recursive: true }))
     if (lost.test(name) && !older.includes(name)) await rm(join(repository, name));
   // A copy of a repository does not keep the times of its objects.
-  for (const name of wasFollowed ? [] : await readdir(repository, { recursive: true }))
+  for (const name of await readdir(repository, { recursive: true }))
     await utimes(join(repository, name), 1, 1);
   expect(unfolded(await sandbox.here(3, ['backups', 'verify']))).toContain('The newest backup has no moment');
   await sandbox.must(0, 'backup');

@@ -1,4 +1,5 @@
-import { writeFile } from 'node:fs/promises';
+import { readdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
 import { RestateSandbox } from '../../../support/restate.ts';
@@ -30,3 +31,33 @@ test('without any option, a backup brings back every payment after the loss of e
   expect(stdout + stderr).toMatch(/REPLACES: cluster \d+\./);
   await sandbox.check();
 });
+
+test.each([
+  ['a backup', 'backup'],
+  ['another point', 'restore-point create'],
+])(
+  'a check fails if the documents of a restore point are gone, and only %s precedes it',
+  async (_, earlier) => {
+    const sandbox = await RestateSandbox.up('builtin', '--servers', '3', '--repo', 'file:///REPO');
+    onTestFinished(() => sandbox.down());
+    const { cli } = sandbox;
+    const repository = `${cli.dir}.repo`;
+    const work = async () => {
+      await sandbox.until(sandbox.startLoad({ isPaced: false }), 10);
+      await sandbox.stopLoad();
+    };
+    await work();
+    await cli.must(0, ...earlier.split(' '));
+    const older = await readdir(repository, { recursive: true });
+    await work();
+    await cli.must(0, 'restore-point', 'create');
+    await cli.must(0, 'backups', 'verify');
+
+    for (const name of await readdir(repository, { recursive: true }))
+      if (/^restore-points\/.*json$|\/bases\/.*json$/.test(name) && !older.includes(name))
+        await rm(join(repository, name));
+    expect((await cli.must(3, 'backups', 'verify')).stdout).toMatch(/later\s+restore\s+point/);
+    await cli.must(0, 'backup');
+    await cli.must(0, 'backups', 'verify');
+  },
+);

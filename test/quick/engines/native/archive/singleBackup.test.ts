@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { logId } from '../../../../../src/core/ids.ts';
 import { DAY_MS, HOUR_MS } from '../../../../../src/core/quantities.ts';
 import { assessNative } from '../../../../../src/engines/assess/native.ts';
+import { Archiver } from '../../../../../src/engines/native/archive/archiver.ts';
 import { awaitArchived } from '../../../../../src/engines/native/archive/beforeTrim.ts';
 import { recordMoment } from '../../../../../src/engines/native/archive/recordMoment.ts';
 import { backupData } from '../../../../../src/engines/native/backup/backupData.ts';
@@ -10,9 +11,11 @@ import { findArchivedMoment } from '../../../../../src/repository/native/moments
 import { pruneAllMoments } from '../../../../../src/repository/native/moments/retention.ts';
 import { RestorePoints } from '../../../../../src/repository/restorePoints.ts';
 import { withMethods } from '../../../../../src/system/ports.ts';
+import { printedAssessment } from '../../../../support/assessment.ts';
 import { LOG, payloads } from '../../../../support/cluster.ts';
+import { judgeLatest } from '../../../../support/followAdvice.ts';
 import { EVERY_LAYOUT, logEndingIn } from '../../../../support/logletKinds.ts';
-import { archivedLog } from '../../../../support/nativeArchive.ts';
+import { archivedLog, runUntilMoment } from '../../../../support/nativeArchive.ts';
 
 async function backUp({ ops: cluster, archive }, logIds = [LOG]) {
   const deps = { cluster, archive, writtenBy: 'a test' };
@@ -88,7 +91,7 @@ test('a clock that jumps a year ahead does not expire the moments of the last da
 });
 
 test.each([10, 1_000_000])(
-  'a backup and a restore point of busy logs store no entry beyond their cuts, with entries of %i bytes',
+  'a backup, a restore point and a stopping follower of busy logs store no entry beyond their cuts, with entries of %i bytes',
   async (size) => {
     const world = await logEndingIn('native');
     const { cluster, ops, archive } = world;
@@ -117,5 +120,22 @@ test.each([10, 1_000_000])(
 
     const { point } = await createNativePoint({ ...deps, points: new RestorePoints(archive.repository) });
     expect(await listStored()).toEqual(point.logs.map(({ end }) => end).sort());
+
+    const follower = new Archiver(deps);
+    await runUntilMoment(follower);
+    await follower.runRound({ isLast: true });
+    await follower.close();
+    expect(await judgeLatest(ops)).toBe('newest');
   },
 );
+
+test('`assess` states no age for a restore point that follows one of a clock that was ahead', async () => {
+  const { ops, archive, cluster } = await logEndingIn('native');
+  const deps = { cluster: ops, archive, points: new RestorePoints(archive.repository), writtenBy: 'a test' };
+  const ahead = withMethods(cluster.clock, { now: () => cluster.clock.now() + DAY_MS });
+  await createNativePoint(deps);
+  expect(printedAssessment(await assessNative(ops))).not.toContain('future');
+  await createNativePoint({ ...deps, cluster: { ...ops, clock: ahead } });
+  await createNativePoint(deps);
+  expect(printedAssessment(await assessNative(ops))).toMatch(/Point .* of unknown age/);
+});
