@@ -1,5 +1,6 @@
 import { type Span, without } from '../../../core/archive.ts';
 import type { LogId } from '../../../core/ids.ts';
+import { MAX_SKEW_MS } from '../../../system/ports.ts';
 import { listData } from '../catalogue/listData.ts';
 import type { SkippedPeriods } from '../catalogue/listPeriodKeys.ts';
 import { allDataPrefix, logletOfKey } from '../data/format.ts';
@@ -25,8 +26,8 @@ export async function mayLackOlderEntries(
   );
   if (hasDismissed) return true;
   if (layouts.every(({ from, gaps }) => from === 0n && gaps === undefined)) return false;
-  const oldest = await readFirstMoment(location, newestFirst(periods).at(-1));
-  if (oldest === undefined) return true;
+  const oldest = await Promise.all(listOldest(periods).map((period) => readFirstMoment(location, period)));
+  if (oldest.length === 0 || oldest.includes(undefined)) return true;
 
   const listing = await listData(location, allDataPrefix(location.clusterId));
   const stored = groupStored(listing);
@@ -40,20 +41,27 @@ export async function mayLackOlderEntries(
     const loglet = stored.get(logletId);
     if (loglet?.setAside === 0) held.set(logId, [...(held.get(logId) ?? []), ...listHeldSpans(loglet)]);
   }
-  return layouts.some(({ logId, from, gaps = [] }) => {
-    const first = oldest.logs.get(logId)?.layout;
-    const neverNeeded = [{ from: 0n, to: first?.from ?? 0n }, ...(first?.gaps ?? [])];
-    return [{ from: 0n, to: from }, ...gaps].some(
-      (span) => without(span, [...neverNeeded, ...(held.get(logId) ?? [])]).length > 0,
-    );
-  });
+  const mayLackEntries = (moment: Moment | undefined): boolean =>
+    layouts.some(({ logId, from, gaps = [] }) => {
+      const first = moment?.logs.get(logId)?.layout;
+      const neverNeeded = [{ from: 0n, to: first?.from ?? 0n }, ...(first?.gaps ?? [])];
+      return [{ from: 0n, to: from }, ...gaps].some(
+        (span) => without(span, [...neverNeeded, ...(held.get(logId) ?? [])]).length > 0,
+      );
+    });
+  return oldest.some(mayLackEntries);
 }
 
-async function readFirstMoment(
-  { repository }: ArchiveLocation,
-  period: Period | undefined,
-): Promise<Moment | undefined> {
-  const key = period?.sources.find((one) => parseSummary(one)?.firstAt !== 0);
+/** The periods of two followers overlap, so the one that ended first need not have the oldest moment. */
+function listOldest(periods: readonly Period[]): Period[] {
+  const ranked = newestFirst(periods);
+  const beganAt = ranked.reduce((first, { firstAt }) => Math.min(first, firstAt), Infinity);
+  // The followers' clocks may differ a little.
+  return ranked.filter((period) => period === ranked.at(-1) || period.firstAt <= beganAt + MAX_SKEW_MS);
+}
+
+async function readFirstMoment({ repository }: ArchiveLocation, period: Period): Promise<Moment | undefined> {
+  const key = period.sources.find((one) => parseSummary(one)?.firstAt !== 0);
   const read = key === undefined ? undefined : await readBatch(repository, key);
   return read?.ok ? replayMoments(read.value.moments.slice(0, 1)) : undefined;
 }

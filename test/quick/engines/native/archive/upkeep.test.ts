@@ -12,6 +12,7 @@ import { EntryFollower } from '../../../../../src/engines/native/archive/entryFo
 import { applyPrune, planPruneBackups } from '../../../../../src/engines/native/backup/prune.ts';
 import type { BackedUpCluster } from '../../../../../src/engines/native/cluster.ts';
 import { checkMoments } from '../../../../../src/repository/native/moments/check.ts';
+import { findArchivedMoment } from '../../../../../src/repository/native/moments/moments.ts';
 import {
   closeAbandonedPeriods,
   pruneMoments,
@@ -218,4 +219,18 @@ test('a follower that starts again does not upload the earlier periods again', a
   const before = await listKeys('.entries');
   await runUntilMoment(startArchiver());
   expect(await listKeys('.entries')).toEqual(before);
+});
+
+test('assess omits the moments that lack trimmed entries, if the first of two followers has the newest moment', async () => {
+  const world = await archivedLog();
+  const { at: firstAt } = (await findArchivedMoment(world.archive)).moment;
+  const [object] = await world.listKeys('.entries');
+  await world.archiveEntries('a', 'b');
+  await world.client().trim(2n);
+  await runUntilMoment(world.startArchiver());
+  await world.archiveEntries('c');
+  await world.archive.repository.delete(object);
+  const { archive } = await assessNative(world.ops);
+  expect(archive.restorable.length).toBeGreaterThan(0);
+  expect(archive.restorable[0].from).toBeGreaterThan(firstAt);
 });
