@@ -16,6 +16,9 @@ import type { FollowerContext, FollowerHost, FollowRequest } from './start.ts';
 
 type Summary = Extract<FollowEvent, { event: 'ended' }>;
 
+const ENDED_BEHIND =
+  'The follower was stopped before it had archived everything. Start it again, or run `vlog-dr backup`.';
+
 /** The first session has no `disconnect`, because its connection belongs to the command. */
 interface ConnectedSession extends Session {
   disconnect?(): Promise<void>;
@@ -60,6 +63,7 @@ export async function runFollower(
       summary = summarize(session.status(), summary);
       if (next === undefined || host.signal.aborted) {
         await next?.disconnect?.();
+        if (session.status().records?.hasEndedBehind) host.reporter.warn(ENDED_BEHIND);
         host.emit(summary);
         return summary.ok;
       }
@@ -158,7 +162,7 @@ function summarize(
   const isQuiet = alarms.every(({ kind }) => NOT_ABOUT_BACKUPS.includes(kind));
   return {
     event: 'ended',
-    ok: isQuiet && gaps === 0 && sumBy(logs, (log) => log.behind) === 0,
+    ok: isQuiet && gaps === 0 && !records?.hasEndedBehind && sumBy(logs, (log) => log.behind) === 0,
     logs: logs.length,
     snapshots: total('snapshots') + (registers?.snapshots ?? 0),
     gaps,

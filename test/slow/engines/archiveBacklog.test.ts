@@ -133,9 +133,22 @@ test('a follower that stops after reading ahead archives what was committed befo
     return await put(...args);
   });
   const emit = () => {};
-  await new RecordFollower({ ...logs.deps(repository), alarms: new Alarms(emit), emit }).run(stopping.signal);
+  const follower = new RecordFollower({ ...logs.deps(repository), alarms: new Alarms(emit), emit });
+  await follower.run(stopping.signal);
+  expect(follower.status.hasEndedBehind).toBe(false);
   expect(await setup.archived(0)).toHaveLength(40);
   expect(await setup.archived(1)).toHaveLength(15);
+});
+
+test('a follower that stops during a long backlog knows that it has ended behind', async () => {
+  const setup = await Setup.begun();
+  const { logs, repository } = setup;
+  logs.append(0, 5, { bytes: LARGE });
+  const emit = () => {};
+  const follower = new RecordFollower({ ...logs.deps(repository), alarms: new Alarms(emit), emit });
+  await follower.run(AbortSignal.abort());
+  expect((await setup.archived(0)).length).toBeLessThan(15);
+  expect(follower.status.hasEndedBehind).toBe(true);
 });
 
 test('closes while a large record waits for the next round', async () => {

@@ -59,6 +59,8 @@ export interface RecordsStatus {
   readonly completeUntil: number;
   /** Native only: the time of the newest moment, or at which the follower started if it has recorded none. */
   readonly momentAt?: number;
+  /** True once the follower has stopped without archiving everything that was committed before the stop. */
+  readonly hasEndedBehind?: boolean;
   readonly records: number;
   readonly storedBytes: number;
   readonly gaps: number;

@@ -29,6 +29,8 @@ interface EntryFollowerOptions extends Partial<ArchiverOptions> {
 }
 
 const RETRY_MS = 1_000;
+/** A round at the stop can miss its moment because of a short backlog or a failed pause. */
+const LAST_ROUNDS = 3;
 /** A shorter failure, such as a restart of the object store, raises no alarm. */
 const ALARM_AFTER_MS = 10_000;
 
@@ -46,6 +48,7 @@ export class EntryFollower {
   /** The logs that the newest moment names as incomplete. */
   #incomplete: Round['incomplete'];
   #failingSince: number | undefined;
+  #hasEndedBehind = false;
 
   constructor(deps: EntryFollowerDeps, options: EntryFollowerOptions) {
     const { archive, cluster } = deps;
@@ -71,6 +74,7 @@ export class EntryFollower {
       completeUntil: clock.toDate(this.#completeUntil),
       momentAt: clock.toDate(this.#momentAt ?? this.#startedAt),
       skewMs: clock.skewMs,
+      hasEndedBehind: this.#hasEndedBehind,
     };
   }
 
@@ -89,12 +93,27 @@ export class EntryFollower {
         (signal) => this.#maintain(signal),
         (signal) => upkeep.run(signal),
       ]);
-      // A last round archives what was committed before the stop.
-      if (this.#failingSince === undefined && (await this.#runRound({ isLast: true })))
-        await this.archiver.close().catch((error: unknown) => this.#failed(asFailure(error)));
+      await this.#finish();
     } finally {
       this.archiver.abandon();
     }
+  }
+
+  /** Archives what was committed before the stop. The rest of a longer backlog is left to the next follower. */
+  async #finish(): Promise<void> {
+    const stoppedAt = this.#clock.now();
+    let last: Round | undefined;
+    this.#hasEndedBehind = true;
+    for (
+      let left = LAST_ROUNDS;
+      left > 0 && this.#hasEndedBehind && this.#failingSince === undefined;
+      left -= 1
+    ) {
+      last = await this.#runRound({ isLast: true });
+      this.#hasEndedBehind = (last?.momentAt ?? -Infinity) < stoppedAt;
+    }
+    if (last !== undefined)
+      await this.archiver.close().catch((error: unknown) => this.#failed(asFailure(error)));
   }
 
   /** Updates the alarms that depend on time. It is called from outside, because a round may hang in a request. */

@@ -57,10 +57,13 @@ export class RecordFollower {
     });
     // A last round archives what was committed before the stop. During a backlog it takes two, because the
     // first one was read ahead. The rest of a longer backlog is left to the next follower.
-    for (let left = 2; left > 0 && this.#failingSince === undefined; left -= 1) {
+    let hasEndedBehind = true;
+    for (let left = 2; left > 0 && hasEndedBehind && this.#failingSince === undefined; left -= 1) {
       this.archiver.requestHeartbeat();
-      if (!(await this.#runRound())?.hasMore) break;
+      const round = await this.#runRound();
+      hasEndedBehind = round?.completeUntil === undefined || round.hasMore;
     }
+    this.#status = { ...this.#status, hasEndedBehind };
     await this.archiver.close();
   }
 

@@ -218,3 +218,21 @@ test.each([
   await sandbox.must(0, ...record);
   await sandbox.must(0, 'backups', 'verify');
 });
+
+test('a follower that is stopped during a backlog exits with 0 only if a total loss would cost nothing', async () => {
+  const { sandbox } = await start();
+  await sandbox.must(0, 'backup');
+  await sandbox.here(0, ['log', 'append', '1'], `${'x'.repeat(1_000_000)}\n`.repeat(150));
+  const early = new FollowerProcess(sandbox.file('vlog-dr.yaml'));
+  await early.until('started');
+  const code = await early.stop();
+  const { ifAllLost } = JSON.parse((await sandbox.run(['assess', '--json'])).stdout);
+  const isBehind = ifAllLost.lostEntries !== '0';
+  expect([code, early.stderr.includes('before it had archived')]).toEqual([isBehind ? 3 : 0, isBehind]);
+
+  await sandbox.must(0, 'backup');
+  const later = await startFollower(sandbox);
+  await later.until('following');
+  expect(await later.stop()).toBe(0);
+  await sandbox.must(0, 'backups', 'verify');
+});
