@@ -29,7 +29,7 @@ async function archiveEntries(lab: NativeLab): Promise<FollowerProcess> {
 }
 
 const START_FOLLOWER = [
-  /start the follower with --data/i,
+  /start the follower/i,
   async (lab: NativeLab) => {
     follow(lab, ['--data']);
     await untilArchived(lab);

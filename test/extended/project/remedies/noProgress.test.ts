@@ -15,7 +15,7 @@ test('guide does not propose a playbook that made no progress, until the situati
     // The playbook's closing notes contain placeholders, which the sandbox's runner rejects in any output.
     const args = ['playbook', 'run', 'under-replicated', '--yes', '--config', lab.file('vlog-dr.yaml')];
     const { stdout } = spawnSync(process.execPath, [BIN, ...args], { encoding: 'utf8' });
-    expect(stdout).toMatch(/SEGMENT_UNDER_REPLICATED\s+remains/);
+    expect(stdout).toMatch(/still need attention:.*SEGMENT_UNDER_REPLICATED:/s);
     expect(await listProposals()).toEqual(['logservers-lost']);
   };
   const stopServer = async (...logs: string[]): Promise<void> => {

@@ -218,7 +218,9 @@ export async function restoreMoment(
   // The command may also select a restore point.
   const claim = history.moments.get(id);
   if (claim !== undefined) checkState(history, { ...claim, at }, state);
-  const owed = acknowledgedBefore(listNeeded(history, record, state), (promisedAt ?? 0) - world.clockErrorMs);
+  // A total loss clears the record's trims, but they still apply to the moments from before it.
+  const known = { entries: record.entries, trims: [...record.trims, ...(claim?.trims ?? [])] };
+  const owed = acknowledgedBefore(listNeeded(history, known, state), (promisedAt ?? 0) - world.clockErrorMs);
   requireEntries(world, 'a restore selects the newest moment', { owed, found: state.found });
   return site;
 }
