@@ -1,6 +1,5 @@
 import { causeOf, DrError, isFailure } from '../../../core/errors.ts';
 import type { History } from '../../../core/restate/restore/history.ts';
-import type { BaseRef } from '../../../repository/restate/bases/bases.ts';
 import { findUsableBase } from '../../../repository/restate/records/check.ts';
 import { SETS_KEPT } from '../../../repository/restate/records/expiredSets.ts';
 import { OutlineCache } from '../../../repository/restate/records/outlines.ts';
@@ -58,7 +57,7 @@ export class BaseKeeper {
     this.forecast = new RestoreForecast(deps, schedule.objectiveMs);
   }
 
-  get newest(): Pick<BaseRef, 'id' | 'at'> | undefined {
+  get newest(): ContinuedBase | undefined {
     return this.#newest;
   }
 
@@ -89,6 +88,16 @@ export class BaseKeeper {
     });
   }
 
+  /** A restore point, another follower or an earlier one may have taken a base that the history continues. */
+  async lookForBase(): Promise<void> {
+    const { records, repository } = this.#deps;
+    const [{ archive }, { history }] = [records.archiver, records.status];
+    const fingerprint = archive?.fingerprint ?? this.#deps.expected.fingerprint;
+    if (fingerprint === undefined || history === undefined) return;
+    const known = await findUsableBase(new RecordArchive(repository, fingerprint), history);
+    if (known !== undefined) this.#newest = { history: history.number, id: known.id, at: known.at };
+  }
+
   async #takeIfDue(signal: AbortSignal): Promise<void> {
     const { records, random, alarms, emit } = this.#deps;
     const { archive } = records.archiver;
@@ -99,12 +108,7 @@ export class BaseKeeper {
     await this.forecast.update(archive.fingerprint, this.#newest);
     // After a failure, the round continues even if the load has dropped, so that it clears the alarm.
     if (!this.#isDue(history) && !alarms.has('baseFailing')) return;
-    // A restore point or another follower may have taken a base meanwhile.
-    const known = await findUsableBase(
-      new RecordArchive(this.#deps.repository, archive.fingerprint),
-      history,
-    );
-    if (known !== undefined) this.#newest = { history: history.number, id: known.id, at: known.at };
+    await this.lookForBase();
     await this.forecast.update(archive.fingerprint, this.#newest);
     const base = this.#isDue(history)
       ? await takeContinuedBase(

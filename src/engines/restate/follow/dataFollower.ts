@@ -1,3 +1,4 @@
+import { ignorePortError } from '../../../core/errors.ts';
 import type { Alarms } from '../../common/follow/alarms.ts';
 import type { BackupFollower, FollowStatus } from '../../common/follow/follower.ts';
 import { runTogether } from '../../common/follow/loop.ts';
@@ -26,10 +27,11 @@ export class DataFollower implements BackupFollower {
     const restore = bases.forecast.status;
     const status = registers.status();
     const baseAt = bases.newest?.at;
+    const ending = records.status.hasEndedBehind === false && { hasEndedBehind: !this.#hasBase() };
     return {
       ...status,
       isBackedUp: status.isBackedUp && baseAt !== undefined,
-      records: { ...records.status, ...(baseAt !== undefined && { baseAt }) },
+      records: { ...records.status, ...ending, ...(baseAt !== undefined && { baseAt }) },
       ...(restore && { restore }),
     };
   }
@@ -45,6 +47,14 @@ export class DataFollower implements BackupFollower {
       (signal) => records.run(signal),
       (signal) => bases.run(signal),
     ]);
+    if (records.status.hasEndedBehind === false && !this.#hasBase())
+      await ignorePortError(() => bases.lookForBase());
+  }
+
+  /** Without a base of their history, the archived records cannot be restored. */
+  #hasBase(): boolean {
+    const { bases, records } = this.#tasks;
+    return bases.newest?.history === records.status.history?.number;
   }
 
   #updateAlarms(): void {

@@ -228,7 +228,10 @@ test('a follower that is stopped during a backlog exits with 0 only if a total l
   const code = await early.stop();
   const { ifAllLost } = JSON.parse((await sandbox.run(['assess', '--json'])).stdout);
   const isBehind = ifAllLost.lostEntries !== '0';
-  expect([code, early.stderr.includes('before it had archived')]).toEqual([isBehind ? 3 : 0, isBehind]);
+  expect([code, early.stderr.includes('before everything could be restored')]).toEqual([
+    isBehind ? 3 : 0,
+    isBehind,
+  ]);
 
   await sandbox.must(0, 'backup');
   const later = await startFollower(sandbox);

@@ -2,6 +2,7 @@ import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
+import { FollowerProcess } from '../../../support/follower.ts';
 import { RestateSandbox } from '../../../support/restate.ts';
 
 test('without any option, a backup brings back every payment after the loss of every disk', async () => {
@@ -61,3 +62,24 @@ test.each([
     await cli.must(0, 'backups', 'verify');
   },
 );
+
+test('a follower that is stopped at once exits with 0 only if it has left something to restore', async () => {
+  const sandbox = await RestateSandbox.up('builtin', '--servers', '1', '--repo', 'file:///REPO');
+  onTestFinished(() => sandbox.down());
+  const { cli } = sandbox;
+  const follow = () => {
+    const follower = new FollowerProcess(cli.file('vlog-dr.yaml'));
+    onTestFinished(() => follower.kill());
+    return follower;
+  };
+  const early = follow();
+  await early.until('history');
+  const code = await early.stop();
+  const isRestorable = (await cli.run(['backups', 'test-restore'])).code === 0;
+  expect(code).toBe(isRestorable ? 0 : 3);
+
+  await cli.must(0, 'backup');
+  const later = follow();
+  await later.until('history');
+  expect(await later.stop()).toBe(0);
+});
