@@ -129,6 +129,8 @@ export const PARTITION_CASES: readonly RestateCase[] = [
           await eventually('the trim', async () => !(await lab.listProblems()).includes('LSNS_SHIFTED'));
         },
       ],
+      // No follower ran during the trim.
+      [/^Next: keep the follower running\. ARCHIVE_GAP/, (lab) => lab.skipWaitingPeriods()],
     ],
   },
   {

@@ -35,8 +35,9 @@ export async function buildShortened(constants = SHORTENED): Promise<string> {
   onTestFinished(() => rm(dir, { recursive: true }));
   for (const part of ['bin', 'dist', 'playbooks', 'package.json'])
     await cp(join(ROOT, part), join(dir, part), { recursive: true });
-  const options = { ...installedPackages.options, plugins: [shortening(constants)] };
-  await writeBundles(join(dir, 'dist/bundle'), { options });
+  const { options } = installedPackages;
+  const plugins = [...options.plugins, shortening(constants)];
+  await writeBundles(join(dir, 'dist/bundle'), { ...installedPackages, options: { ...options, plugins } });
   return join(dir, 'bin/vlog-dr.js');
 }
 
