@@ -7,6 +7,7 @@ import {
   prepareRestoredBackup,
 } from '../../../../src/engines/native/restore/recordRestore.ts';
 import { readRestoreState } from '../../../../src/log/restoreState.ts';
+import { findLastCutTime } from '../../../../src/repository/native/lineage/restores.ts';
 import { closeAbandonedPeriods, pruneMoments } from '../../../../src/repository/native/moments/prune.ts';
 import { SetBackups } from '../../../../src/repository/restate/registerSets.ts';
 import { Bucket } from '../bucket.ts';
@@ -146,6 +147,9 @@ async function reportsReplacement({ site }: Deployment): Promise<boolean> {
 /** The old cluster keeps running for a while, and may still have clients. */
 const move: Event = async (estate) => {
   const { world, production: old } = estate;
+  const findLastMoment = () =>
+    findLastCutTime({ repository: estate.bucket.open(), clusterId: old.site.clusterId });
+  const before = await findLastMoment();
   const restored = await restore(estate, await pickConfiguration(estate), { mark: pickMark(estate) });
   if (world.violations.length > 0) return;
   await takeOver(estate, restored);
@@ -156,6 +160,7 @@ const move: Event = async (estate) => {
   }
   old.destroy();
   await world.sleep(100);
+  estate.hasRunBeside ||= (await findLastMoment()) > before;
   // An old cluster that outlives the new one may have been production all along.
   if (world.rng.chance(0.7)) await work(estate);
   else estate.isContested = true;
