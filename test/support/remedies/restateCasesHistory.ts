@@ -51,6 +51,12 @@ export const HISTORY_CASES: readonly RestateCase[] = [
         `init --driver restate --address ${lab.sandbox.address('n1')} --repository file://${lab.repository} --out new.yaml`,
       );
     },
+    tasks: [
+      [
+        /Read \S+\.unconfirmed/,
+        (lab) => rename(lab.file('recovered.yaml.unconfirmed'), lab.file('recovered.yaml')),
+      ],
+    ],
     answers: {
       disks: 'gone',
       'auto-provision': 'disabled',

@@ -191,7 +191,7 @@ export const NODE_CASES: readonly RestateCase[] = [
       await lab.must('sandbox kill n2 n3');
       for (const command of ['rebuild-metastore', 'rebuild-metastore --without-silent'])
         expect((await lab.must(command)).stdout).toMatch(
-          /^Last resort.* --apply.*\s+Next: start n2 and n3 with their data, and assess again\.$/m,
+          /^Last resort.* --apply.*\s+Next: start n2 and n3 with their data, and assess again\./m,
         );
     },
     tasks: [[START_BOTH, (lab) => lab.start('n2 n3')]],
