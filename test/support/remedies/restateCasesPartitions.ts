@@ -125,8 +125,11 @@ export const PARTITION_CASES: readonly RestateCase[] = [
         /take partition snapshots and trim/,
         async (lab, screen) => {
           const [, command] = /`restatectl ([^`]+)`/.exec(screen);
-          await runRestatectl(...command.split(' '));
-          await eventually('the trim', async () => !(await lab.listProblems()).includes('LSNS_SHIFTED'));
+          // The finding says to repeat the command, because Restate retains the snapshots of the earlier backup.
+          await eventually('the trim', async () => {
+            await runRestatectl(...command.split(' '));
+            return !(await lab.listProblems()).includes('LSNS_SHIFTED');
+          });
         },
       ],
       // No follower ran during the trim.
