@@ -85,7 +85,8 @@ describe('backup --follow into a directory', () => {
     'stops cleanly on request, and catches up on missed versions after a restart',
     async () => {
       await install(metaStore, chains.slice(0, 3));
-      const first = start(config);
+      // No entry can be archived, because the LogServers are down.
+      const first = start(config, '--no-data');
       await first.snapshots(3);
       expect(await first.stop()).toBe(0);
       expect(first.events.at(-1)).toMatchObject({ event: 'ended', ok: true, snapshots: 3 });
