@@ -17,7 +17,7 @@ import type { FollowerContext, FollowerHost, FollowRequest } from './start.ts';
 type Summary = Extract<FollowEvent, { event: 'ended' }>;
 
 const ENDED_BEHIND =
-  'The follower was stopped before everything could be restored from the archive. Start it again, or run `vlog-dr backup`.';
+  'The follower has stopped before the latest work was backed up. Start it again, or run `vlog-dr backup`.';
 
 /** The first session has no `disconnect`, because its connection belongs to the command. */
 interface ConnectedSession extends Session {

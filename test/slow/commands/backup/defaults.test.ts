@@ -228,7 +228,7 @@ test('a follower that is stopped during a backlog exits with 0 only if a total l
   const code = await early.stop();
   const { ifAllLost } = JSON.parse((await sandbox.run(['assess', '--json'])).stdout);
   const isBehind = ifAllLost.lostEntries !== '0';
-  expect([code, early.stderr.includes('before everything could be restored')]).toEqual([
+  expect([code, early.stderr.includes('before the latest work was backed up')]).toEqual([
     isBehind ? 3 : 0,
     isBehind,
   ]);
