@@ -47,9 +47,7 @@ export function findArchiveProblems(state: ArchiveState | undefined, others: rea
       code: 'ARCHIVE_DAMAGED',
       message:
         `${describeUnusable(first)} ${first.problem} ` +
-        (problems.length > 1
-          ? `\`vlog-dr backups list\` names all ${problems.length} affected objects. `
-          : '') +
+        (problems.length > 1 ? 'Other objects are affected too; see `vlog-dr backups list`. ' : '') +
         `No archived moment${range ? ` after ${momentText(range.until)}` : ''} can be restored. ` +
         `${state.isFollowed ? 'The follower' : 'A backup'} uploads the entries again if the LogServers still have them.`,
       ...(!state.isFollowed && !blocksBackup(others) && { next: nextCommand('backup') }),

@@ -20,7 +20,8 @@ const PROBLEM =
 
 /**
  * Finds a newest restore point whose document and base are both gone. It leaves two traces: chunks that no base lists,
- * and saved chains whose segments begin where the point ended. A healthy repository may have either, but not both.
+ * and saved chains whose segments begin where the point ended. Either alone is normal. Both also remain after a
+ * failed base that is followed by a backup of only the metadata, until the next backup of the records.
  */
 export async function findLostPoint(
   backups: SetBackups,
