@@ -131,11 +131,19 @@ async function saveDirectory(
   // etcd may be able to replace an unreadable database with a snapshot that the member had received.
   const summary = await summarizeDatabase(databaseFile(dataDir)).catch(asFailure);
   const { version, learners, voters }: Recorded = summary instanceof Error ? {} : summary;
-  const context = await options.chooseEtcd(version);
   const logTail = await commitTail(dataDir, options.isRegisterKey);
-  const checksum = await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
-    saveServer(context, clientUrl, dir, { version, learners, voters, logTail }),
-  ).catch(async (error: unknown) => {
+  const save = async (dataVersion: string | undefined): Promise<string | undefined> => {
+    const context = await options.chooseEtcd(dataVersion);
+    return await withIsolated(context, { ...COPY, dataDir, forced: true }, ({ clientUrl }) =>
+      saveServer(context, clientUrl, dir, { version: dataVersion, learners, voters, logTail }),
+    );
+  };
+  const saving = save(version).catch((error: unknown) => {
+    const logged = findLoggedVersion(error);
+    if (logged === undefined) throw error;
+    return save(logged);
+  });
+  const checksum = await saving.catch(async (error: unknown) => {
     if (!isLearnerPanic(error)) throw explainRejection(error, summary);
     await replaceFile(join(dir, ORIGINAL), JSON.stringify({ v2Keys: [], version, isLearner: true }));
     await publish(databaseFile(dataDir), join(dir, 'survivor.db'));
@@ -143,6 +151,15 @@ async function saveDirectory(
   });
   await rm(dataDir, { recursive: true, force: true });
   return checksum;
+}
+
+/**
+ * A member that was killed just after its cluster was founded or upgraded has the new version only in its log. An older
+ * etcd names that version when it refuses to start.
+ */
+function findLoggedVersion(error: unknown): string | undefined {
+  if (!(error instanceof RejectedCopy)) return undefined;
+  return /"determined-cluster-version":"([\d.]+)"/.exec(error.message)?.[1];
 }
 
 /**

@@ -114,6 +114,20 @@ describeWith(['etcd', 'etcdctl'], 'the private etcd', () => {
     expect([copy.sound, contacted.mock.calls.length]).toEqual([true, 0]);
   }, 120_000);
 
+  // `npm run test:etcd` has two releases in PATH, of which the older one cannot open this directory.
+  it("opens a directory that has the cluster's version only in its log", async () => {
+    const site = await startSite('--backend-batch-interval=1h');
+    const readVersion = async () =>
+      (await (await fetch(`${site.etcd.endpoints[0]}/version`)).json()).etcdcluster;
+    await expect.poll(readVersion).toMatch(/^3\./);
+    await site.put('/other', 'kept');
+    await site.etcd.kill('m1');
+    const dataDir = site.etcd.dataDirOf('m1');
+    expect((await summarizeDatabase(databaseFile(dataDir))).version).toBeUndefined();
+    const copy = await (await site.openAdmin()).read({ origin: 'data directory', name: dataDir }, RUN);
+    expect(copy).toMatchObject({ sound: true, otherKeys: 1 });
+  }, 120_000);
+
   it.each([
     { keys: ['/theirs/a', '/theirs/b'], kept: 2 },
     { keys: ['/theirs/a', '/theirs/b'], kept: 2, isRunning: true },
