@@ -1,9 +1,13 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type FollowEvent, followEventSchema } from '../../src/engines/common/follow/status.ts';
 
 const BIN = new URL('../../bin/vlog-dr.js', import.meta.url).pathname;
+
+/** With these flags, the follower checks the repository only at its start and at its stop. */
+export const RARE_CHECKS = ['--verify-every', '1h', '--metrics-port', '0'];
 
 /** Runs `backup --follow` in a separate process. */
 export class FollowerProcess {
@@ -60,6 +64,12 @@ export class FollowerProcess {
 
   async snapshots(count: number): Promise<void> {
     await this.until('snapshot', () => this.events.filter((one) => one.event === 'snapshot').length >= count);
+  }
+
+  /** Waits until the first check of the repository has ended. It needs `--metrics-port`. */
+  async firstCheck(): Promise<void> {
+    const url = new URL('/metrics', (await this.until('started')).metrics ?? '');
+    while (!/^vlog_dr_verify_checks_total [1-9]/m.test(await (await fetch(url)).text())) await sleep(100);
   }
 
   /** Kills the process with SIGKILL. */

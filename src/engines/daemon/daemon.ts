@@ -16,9 +16,6 @@ import type { FollowerContext, FollowerHost, FollowRequest } from './start.ts';
 
 type Summary = Extract<FollowEvent, { event: 'ended' }>;
 
-const ENDED_BEHIND =
-  'The follower has stopped before the latest work was backed up. Start it again, or run `vlog-dr backup`.';
-
 /** The first session has no `disconnect`, because its connection belongs to the command. */
 interface ConnectedSession extends Session {
   disconnect?(): Promise<void>;
@@ -60,13 +57,11 @@ export async function runFollower(
     host.emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
     for (let summary: Summary | undefined; ; ) {
       const [, next] = await untilEitherEnds(session.run, awaitEdit);
-      summary = summarize(session.status(), summary);
       if (next === undefined || host.signal.aborted) {
         await next?.disconnect?.();
-        if (session.status().records?.hasEndedBehind) host.reporter.warn(ENDED_BEHIND);
-        host.emit(summary);
-        return summary.ok;
+        return await finish(host, session, summary);
       }
+      summary = summarize(session.status(), summary);
       await session.disconnect?.();
       if (next.cluster !== session.cluster) context.alarms.clearAll();
       session = next;
@@ -78,6 +73,21 @@ export async function runFollower(
   } finally {
     await session.disconnect?.();
   }
+}
+
+/** Reports the end of the last session. Returns whether everything is backed up. */
+async function finish(host: FollowerHost, session: Session, earlier: Summary | undefined): Promise<boolean> {
+  if (summarize(session.status(), earlier).ok) await session.checkAtStop();
+  const status = session.status();
+  if (status.records?.hasEndedBehind) {
+    const advice = isQuiet(status)
+      ? 'Start it again, or run `vlog-dr backup`.'
+      : 'Follow the advice of its alarms, and start it again.';
+    host.reporter.warn(`The follower has stopped before the latest work was backed up. ${advice}`);
+  }
+  const summary = summarize(status, earlier);
+  host.emit(summary);
+  return summary.ok;
 }
 
 /**
@@ -152,21 +162,22 @@ async function whenReady<T>(
 }
 
 /** Adds the counts of a session to those of the earlier ones. */
-function summarize(
-  { logs, registers, records, alarms }: FollowStatus,
-  earlier: Summary | undefined,
-): Summary {
+function summarize(status: FollowStatus, earlier: Summary | undefined): Summary {
+  const { logs, registers, records, alarms } = status;
   const total = (key: 'snapshots' | 'gaps' | 'failures'): number =>
     sumBy(logs, (log) => log[key]) + (earlier?.[key] ?? 0);
   const gaps = total('gaps') + (records?.gaps ?? 0);
-  const isQuiet = alarms.every(({ kind }) => NOT_ABOUT_BACKUPS.includes(kind));
   return {
     event: 'ended',
-    ok: isQuiet && gaps === 0 && !records?.hasEndedBehind && sumBy(logs, (log) => log.behind) === 0,
+    ok: isQuiet(status) && gaps === 0 && !records?.hasEndedBehind && sumBy(logs, (log) => log.behind) === 0,
     logs: logs.length,
     snapshots: total('snapshots') + (registers?.snapshots ?? 0),
     gaps,
     failures: total('failures') + (registers?.failures ?? 0) + (records?.failures ?? 0),
     alarms,
   };
+}
+
+function isQuiet({ alarms }: FollowStatus): boolean {
+  return alarms.every(({ kind }) => NOT_ABOUT_BACKUPS.includes(kind));
 }

@@ -36,6 +36,8 @@ export interface Session extends Pick<EngineFollower, 'guarantees' | 'repository
   status(): FollowStatus;
   /** Runs until the process is interrupted or `superseded` is aborted. */
   run(superseded: AbortSignal): Promise<void>;
+  /** Lists the backups once more after the last `run`, and raises an alarm unless the newest one is complete. */
+  checkAtStop(): Promise<void>;
 }
 
 /** Probes the repository, and prepares the tasks without starting them. `text` is the configuration file. */
@@ -122,6 +124,7 @@ export async function openSession(
       if (connection.engine === 'native') await runUntilTakenOver({ ...connection, alarms }, signal, run);
       else await runUntilReplaced({ ...connection, alarms }, signal, run);
     },
+    checkAtStop: () => checker.checkAtStop(inspector),
   };
 }
 

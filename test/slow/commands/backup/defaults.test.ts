@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
 import { connect } from '../../../../src/connect.ts';
 import { CliSandbox } from '../../../support/cli.ts';
-import { FollowerProcess } from '../../../support/follower.ts';
+import { FollowerProcess, RARE_CHECKS } from '../../../support/follower.ts';
 import { Spoiler } from '../../../support/spoiledRepository.ts';
 
 const SERVERS = ['s1', 's2', 's3'];
@@ -238,4 +238,24 @@ test('a follower that is stopped during a backlog exits with 0 only if a total l
   await later.until('following');
   expect(await later.stop()).toBe(0);
   await sandbox.must(0, 'backups', 'verify');
+});
+
+test('a follower exits with 3 if objects were deleted after its last check, and its advice replaces them', async () => {
+  const { sandbox } = await start();
+  await sandbox.must(0, 'backup');
+  const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'), RARE_CHECKS);
+  onTestFinished(() => follower.kill());
+  await follower.firstCheck();
+  const spoiler = new Spoiler(`${sandbox.dir}.repo`, 1);
+  // Until its first moment, the follower would simply archive the entries again.
+  await expect.poll(() => spoiler.list(/\.batch$/), { timeout: 60_000 }).not.toHaveLength(1);
+  const objects = await spoiler.list(/\/data\//);
+  expect(objects).not.toEqual([]);
+  for (const key of objects) await spoiler.spoil(key, 'remove');
+  expect(await follower.stop()).toBe(3);
+  expect(await follower.until('alarm')).toMatchObject({ kind: 'backupDamaged' });
+
+  await sandbox.must(3, 'backups', 'verify');
+  await sandbox.must(0, 'backup');
+  await sandbox.must(0, 'backups', 'test-restore');
 });

@@ -2,8 +2,9 @@ import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse, stringify } from 'yaml';
-import { FollowerProcess } from '../../../support/follower.ts';
+import { FollowerProcess, RARE_CHECKS } from '../../../support/follower.ts';
 import { RestateSandbox } from '../../../support/restate.ts';
+import { Spoiler } from '../../../support/spoiledRepository.ts';
 
 test('without any option, a backup brings back every payment after the loss of every disk', async () => {
   const sandbox = await RestateSandbox.up('builtin', '--servers', '1');
@@ -82,4 +83,22 @@ test('a follower that is stopped at once exits with 0 only if it has left someth
   const later = follow();
   await later.until('history');
   expect(await later.stop()).toBe(0);
+});
+
+test('a follower exits with 3 if its base was deleted after its last check, and its advice replaces it', async () => {
+  const sandbox = await RestateSandbox.up('builtin', '--servers', '1', '--repo', 'file:///REPO');
+  onTestFinished(() => sandbox.down());
+  const { cli } = sandbox;
+  const follower = new FollowerProcess(cli.file('vlog-dr.yaml'), RARE_CHECKS);
+  onTestFinished(() => follower.kill());
+  await follower.until('base');
+  await follower.firstCheck();
+  const spoiler = new Spoiler(`${cli.dir}.repo`, 1);
+  await spoiler.spoil((await spoiler.list(/\/bases\//)).at(-1), 'remove');
+  expect(await follower.stop()).toBe(3);
+  expect(await follower.until('alarm')).toMatchObject({ kind: 'backupDamaged' });
+
+  await cli.must(3, 'backups', 'verify');
+  await cli.must(0, 'backup');
+  await cli.must(0, 'backups', 'test-restore');
 });

@@ -1,4 +1,4 @@
-import { causeOf, isFailure } from '../../../../core/errors.ts';
+import { causeOf, type Failure, isFailure } from '../../../../core/errors.ts';
 import { HOUR_MS } from '../../../../core/quantities.ts';
 import type { CheckedCluster } from '../../../../repository/checks/documents.ts';
 import { openContentPasses } from '../../../../repository/checks/documents.ts';
@@ -45,6 +45,12 @@ const SOON_MS = 5_000;
 /** How soon a pause notices the end of an outage. */
 const WAKE_MS = 1_000;
 const FAILURES_TO_ALARM = 3;
+const ADVICE = {
+  running:
+    'The follower is replacing the objects that the cluster can still supply. If this alarm does not ' +
+    "clear, run `vlog-dr assess`. `vlog-dr doctor` checks the bucket's lifecycle rules.",
+  stopped: 'Run `vlog-dr backups verify`, and then `vlog-dr backup`.',
+} as const;
 
 /**
  * Checks at intervals that the objects of the backups exist and are intact, and has the lost ones replaced.
@@ -105,10 +111,7 @@ export class RepositoryChecker {
       },
       failed: (error, failures) => {
         if (failures < FAILURES_TO_ALARM) return soon();
-        const message =
-          'The backups cannot be checked, so it is unknown whether they can be restored: ' +
-          `${causeOf(error)} Retrying.`;
-        alarms.raise('verifyFailing', null, message);
+        alarms.raise('verifyFailing', null, `${describeFailure(error)} Retrying.`);
         return this.#everyMs;
       },
     });
@@ -130,6 +133,22 @@ export class RepositoryChecker {
     const { refusal } = this.#reader;
     if (refusal !== undefined) throw refusal;
     return isSettled;
+  }
+
+  /**
+   * The exit code of a stopped follower must not depend on a listing that is half a minute old. This only lists, so
+   * that the stop stays short.
+   */
+  async checkAtStop(inspector: Inspector): Promise<void> {
+    const cluster = inspector.cluster();
+    if (cluster === undefined) return;
+    try {
+      await this.#damage.load(cluster);
+      this.#report(await this.#confirm(inspector, await inspector.inspect()), ADVICE.stopped);
+    } catch (error) {
+      if (!isFailure(error)) throw error;
+      this.#deps.alarms.raise('verifyFailing', null, describeFailure(error));
+    }
   }
 
   /** The plan of a native restore states this time for the objects that it does not read itself. */
@@ -171,7 +190,7 @@ export class RepositoryChecker {
     return { ...second, newest: second.newest.filter(isConfirmed), older: second.older.filter(isConfirmed) };
   }
 
-  #report(found: Inspection): void {
+  #report(found: Inspection, advice: string = ADVICE.running): void {
     const { alarms } = this.#deps;
     const { repository } = this.#deps.counted;
     // An inspector sees a damaged object as missing.
@@ -186,10 +205,8 @@ export class RepositoryChecker {
     this.#problemsTotal += added.length;
     if (newest.size === 0) alarms.clear(null, 'backupDamaged');
     else {
-      const message =
-        `The newest backup in ${repository.url} is incomplete: ${describeFirst([...newest.values()])} ` +
-        'The follower is replacing the objects that the cluster can still supply. If this alarm does not ' +
-        "clear, run `vlog-dr assess`. `vlog-dr doctor` checks the bucket's lifecycle rules.";
+      const problem = describeFirst([...newest.values()]);
+      const message = `The newest backup in ${repository.url} is incomplete: ${problem} ${advice}`;
       alarms.raise('backupDamaged', null, message);
     }
     const older = added.filter(({ key }) => !newest.has(key));
@@ -216,6 +233,10 @@ export class RepositoryChecker {
     }
     return true;
   }
+}
+
+function describeFailure(error: Failure): string {
+  return `The backups cannot be checked, so it is unknown whether they can be restored: ${causeOf(error)}`;
 }
 
 function describeFirst([first, ...others]: readonly ObjectProblem[]): string {

@@ -141,6 +141,20 @@ test('a check that keeps failing raises an alarm, and does not count as a check'
   expect(checker.status.checks).toBe(0);
 });
 
+test.each([
+  [[], async () => ({})],
+  [['alarm backupDamaged'], async () => ({ newest: [LOST] })],
+  [
+    ['alarm verifyFailing'],
+    () => Promise.reject(new PortError('denied', { subject: 'list', message: 'no' })),
+  ],
+])('the check at the stop reports %j without repairing anything', async (expected, inspect) => {
+  const { checker, events } = createChecker(new MemoryRepository());
+  const empty = { newest: [], older: [], keys: [], repair: expect.unreachable };
+  await checker.checkAtStop({ cluster: () => 7n, inspect: async () => ({ ...empty, ...(await inspect()) }) });
+  expect(events).toEqual(expected);
+});
+
 /** A repository that lists `cold.records`, but refuses to return it while `state.isRefused` is set. */
 function refusingOne(name: string) {
   const [state, memory] = [{ isRefused: true }, new MemoryRepository()];
