@@ -80,7 +80,13 @@ export async function recover<S extends DrillStage>(scene: S, scenario: Scenario
       }),
   };
   const given = typeof scenario.answers === 'function' ? await scenario.answers(scene) : scenario.answers;
-  const answers: AnswersFile = { schemaVersion: 1, playbook: scenario.playbook, answers: given ?? {} };
+  // No drill has a producer, but a recovery that loses records cannot always prove that.
+  const noProducers = playbook.steps.map(({ id }) => [`${id}.producers-stopped`, 'producers-stopped']);
+  const answers: AnswersFile = {
+    schemaVersion: 1,
+    playbook: scenario.playbook,
+    answers: { ...Object.fromEntries(noProducers), ...given },
+  };
   const options = { answers, yes: true, dryRun: false };
   const { runId, outcome } = await beginPlaybook(app, { runner, playbook, playbooks, options });
   if (runId === undefined) throw new Error('a run of a playbook without a journal');
