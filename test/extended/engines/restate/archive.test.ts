@@ -136,8 +136,8 @@ test.runIf(hasSnapshots)(
     await sandbox.cli.json(0, 'backups', 'verify', '--data');
 
     expect((await list()).archive.histories).toMatchObject([{ isFollowed: true }]);
-    await sandbox.cli.must(2, 'backup', '--stop-following');
-    await sandbox.cli.must(0, 'backup', '--data', '--stop-following');
+    await sandbox.cli.must(2, 'backup', '--no-data', '--stop-following');
+    await sandbox.cli.must(0, 'backup', '--stop-following');
     expect((await list()).archive.histories).toMatchObject([{ isFollowed: false }]);
     expect(await archiveFindings()).toEqual([]);
   },

@@ -23,7 +23,8 @@ test('restate-etcd-lost creates a new etcd from the surviving member', async () 
     JSON.stringify({ schemaVersion: 1, playbook, answers: { members: 'survivor', force: 'wait' } }),
   );
   const { stdout, stderr } = await cli.run(['playbook', 'run', playbook, '--answers', file, '--yes']);
-  expect(stdout, stderr).toMatch(/^done +Create a new etcd from the surviving data/m);
+  expect(stderr).toMatch(/^\[2\] Create a new etcd from the surviving data$[\s\S]*^Service is back/m);
+  expect(stdout, stderr).toContain('No record is lost. This is proven.');
   expectContinued(await sandbox.chains(), truth);
   await sandbox.check();
 });
