@@ -155,7 +155,7 @@ test('without caches, a stale backup is completed from the log-servers and gets 
   await sandbox.cli.must(0, 'sandbox', 'lose-metastore');
   await sandbox.cli.must(0, 'sandbox', 'start', 'n1', 'n2', 'n3');
   await sandbox.answers(3);
-  const accepted = sandbox.forEachLog('--accept-unproven');
+  const accepted = [...sandbox.forEachLog('--accept-unproven'), '--accept-unproven', 'cluster'];
   // The exit code is 3 even if the chains are proven, because services may have been registered after the
   // backup.
   const plan = await sandbox.cli.json<Plan>(3, ...REBUILD, '--apply', '--yes', ...accepted);
