@@ -80,7 +80,7 @@ export function chooseInstallation(
   if (oldest !== undefined && compareVersions(oldest.version, dataVersion) < 0)
     throw refusal('E_VERSION_TOO_OLD', {
       message: `${oldest.name} has etcd ${oldest.version}, which cannot open data of etcd ${minorVersion(dataVersion)}.`,
-      hint: `Install etcd ${minorVersion(dataVersion)} on its host, and run the command again.`,
+      hint: `Install etcd ${minorVersion(dataVersion)} on its host, ahead of any other etcd in PATH, and run the command again.`,
     });
   const fits = ({ version }: Installation) =>
     [OLDEST_SUPPORTED, dataVersion].every((least) => compareVersions(version, least) >= 0) &&
@@ -94,7 +94,7 @@ export function chooseInstallation(
     message: `A recovery of this MetaStore needs etcd ${wanted} on this machine, which has only ${versions}.`,
     hint:
       `Copy etcd, etcdctl and any etcdutl from a member's host, or from a release of etcd ${wanted}, ` +
-      'into one directory. Add that directory to PATH, and run the command again.',
+      'into one directory. Put that directory first in PATH, and run the command again.',
     context: { program: 'etcd', version: wanted },
   });
 }
