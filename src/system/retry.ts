@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { isPortError } from '../core/errors.ts';
 import type { Clock, Random } from './ports.ts';
 
@@ -98,6 +99,21 @@ export async function orInterrupted<T>(
     // A follower calls this repeatedly with the same signal, so listeners would accumulate.
     signal.removeEventListener('abort', interrupt);
   }
+}
+
+/** Waits for `work`, but for at most `graceMs` after an interrupt. Returns false if it was abandoned. */
+export async function endsWithinGrace(
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+  graceMs: number,
+  work: Promise<void>,
+): Promise<boolean> {
+  const ended = new AbortController();
+  const expire = async (): Promise<boolean> => {
+    if (!signal.aborted) await once(signal, 'abort', { signal: ended.signal });
+    await clock.sleep(graceMs, ended.signal);
+    return false;
+  };
+  return await Promise.race([work.then(() => true), expire()]).finally(() => ended.abort());
 }
 
 /**

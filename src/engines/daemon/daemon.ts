@@ -1,20 +1,19 @@
-import { sumBy } from '../../core/compare.ts';
 import { causeOf, isPortError, PortError } from '../../core/errors.ts';
 import type { RepositoryGuarantees } from '../../repository/repository.ts';
-import { rest } from '../../system/retry.ts';
+import { endsWithinGrace, rest } from '../../system/retry.ts';
 import type { AnyConnection } from '../clusters/connection.ts';
 import { Alarms } from '../common/follow/alarms.ts';
-import type { FollowStatus } from '../common/follow/follower.ts';
 import { retryPauseMs } from '../common/follow/loop.ts';
-import { type FollowEvent, NOT_ABOUT_BACKUPS } from '../common/follow/status.ts';
 import { takeSet } from '../restate/backup/registerSets.ts';
 import { requireBackups } from '../restate/connection.ts';
+import { describeEnding, needsLastCheck, type Summary, summarize } from './ending.ts';
 import { ConfigReloader, type ConfigVersion } from './reload.ts';
 import { isRestored } from './restored.ts';
 import { openSession, type Session } from './session.ts';
 import type { FollowerContext, FollowerHost, FollowRequest } from './start.ts';
 
-type Summary = Extract<FollowEvent, { event: 'ended' }>;
+/** The deployment files kill a follower 90 seconds after SIGTERM. */
+const GRACE_MS = 75_000;
 
 /** The first session has no `disconnect`, because its connection belongs to the command. */
 interface ConnectedSession extends Session {
@@ -33,7 +32,12 @@ export async function runFollower(
   request: FollowRequest,
 ): Promise<boolean | undefined> {
   const { config } = connection;
-  const context: FollowerContext = { ...host, alarms: new Alarms(host.emit), probe: createProbe() };
+  let hasEnded = false;
+  // An abandoned task must not report anything after the summary.
+  const emit: FollowerHost['emit'] = (event) => {
+    if (!hasEnded) host.emit(event);
+  };
+  const context: FollowerContext = { ...host, emit, alarms: new Alarms(emit), probe: createProbe() };
   const text = config.source?.text ?? (config.driver === 'native' ? await host.readText(config.file) : '');
   const reloader = new ConfigReloader(
     { ...context, isRestored: (before, after) => isRestored(host, before, after) },
@@ -50,44 +54,42 @@ export async function runFollower(
   const first = corrected ?? opened;
   if (first === undefined) return undefined;
   let session: ConnectedSession = first;
-  try {
-    const metrics = await host.serveMetrics(() => session.status());
-    const { repositoryUrl: repository, repositoryId } = session;
-    const { problems, ...guarantees } = session.guarantees;
-    host.emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
-    for (let summary: Summary | undefined; ; ) {
+  let earlier: Summary | undefined;
+  const runSessions = async (): Promise<void> => {
+    for (;;) {
       const [, next] = await untilEitherEnds(session.run, awaitEdit);
       if (next === undefined || host.signal.aborted) {
         await next?.disconnect?.();
-        return await finish(host, session, summary);
+        if (needsLastCheck(session.status())) await session.checkAtStop();
+        return;
       }
-      summary = summarize(session.status(), summary);
+      earlier = summarize(session.status(), earlier);
       await session.disconnect?.();
       if (next.cluster !== session.cluster) context.alarms.clearAll();
       session = next;
       // The new session raises these again if they still apply. It clears all other alarms by itself.
       for (const kind of ['repositoryUnsafe', 'fenced', 'restoreTooSlow'] as const)
         context.alarms.replaceAll(kind, []);
-      host.emit({ event: 'reloaded', file: config.file });
+      emit({ event: 'reloaded', file: config.file });
     }
+  };
+  try {
+    const metrics = await host.serveMetrics(() => session.status());
+    const { repositoryUrl: repository, repositoryId } = session;
+    const { problems, ...guarantees } = session.guarantees;
+    emit({ event: 'started', repository, repositoryId, guarantees, problems, metrics });
+    const isInTime = await endsWithinGrace(host, GRACE_MS, runSessions());
+    hasEnded = true;
+    const status = session.status();
+    const warning = describeEnding(status, isInTime);
+    if (warning !== undefined) host.reporter.warn(warning);
+    const summary = summarize(status, earlier);
+    const ok = summary.ok && isInTime;
+    host.emit({ ...summary, ok });
+    return ok;
   } finally {
     await session.disconnect?.();
   }
-}
-
-/** Reports the end of the last session. Returns whether everything is backed up. */
-async function finish(host: FollowerHost, session: Session, earlier: Summary | undefined): Promise<boolean> {
-  if (summarize(session.status(), earlier).ok) await session.checkAtStop();
-  const status = session.status();
-  if (status.records?.hasEndedBehind) {
-    const advice = isQuiet(status)
-      ? 'Start it again, or run `vlog-dr backup`.'
-      : 'Follow the advice of its alarms, and start it again.';
-    host.reporter.warn(`The follower has stopped before the latest work was backed up. ${advice}`);
-  }
-  const summary = summarize(status, earlier);
-  host.emit(summary);
-  return summary.ok;
 }
 
 /**
@@ -159,25 +161,4 @@ async function whenReady<T>(
     }
   }
   return undefined;
-}
-
-/** Adds the counts of a session to those of the earlier ones. */
-function summarize(status: FollowStatus, earlier: Summary | undefined): Summary {
-  const { logs, registers, records, alarms } = status;
-  const total = (key: 'snapshots' | 'gaps' | 'failures'): number =>
-    sumBy(logs, (log) => log[key]) + (earlier?.[key] ?? 0);
-  const gaps = total('gaps') + (records?.gaps ?? 0);
-  return {
-    event: 'ended',
-    ok: isQuiet(status) && gaps === 0 && !records?.hasEndedBehind && sumBy(logs, (log) => log.behind) === 0,
-    logs: logs.length,
-    snapshots: total('snapshots') + (registers?.snapshots ?? 0),
-    gaps,
-    failures: total('failures') + (registers?.failures ?? 0) + (records?.failures ?? 0),
-    alarms,
-  };
-}
-
-function isQuiet({ alarms }: FollowStatus): boolean {
-  return alarms.every(({ kind }) => NOT_ABOUT_BACKUPS.includes(kind));
 }

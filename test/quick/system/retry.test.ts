@@ -1,6 +1,14 @@
 import { expect, test, vi } from 'vitest';
 import { PortError } from '../../../src/core/errors.ts';
-import { backOffMs, jitter, pollUntil, rest, retry, startEarly } from '../../../src/system/retry.ts';
+import {
+  backOffMs,
+  endsWithinGrace,
+  jitter,
+  pollUntil,
+  rest,
+  retry,
+  startEarly,
+} from '../../../src/system/retry.ts';
 import { VirtualClock } from '../../support/virtualClock.ts';
 
 const SCHEDULE = { forMs: 250, everyMs: 100 };
@@ -75,4 +83,16 @@ test.each([
   now += laterMs;
   await (fails ? expect(finish()).rejects.toBe(unavailable) : finish());
   expect(check).toHaveBeenCalledTimes(calls);
+});
+
+test.each([
+  { stopsAtMs: 5_000, endsAtMs: 5_900, hasEnded: true, tookMs: 5_900 },
+  { stopsAtMs: 5_000, endsAtMs: 9_000, hasEnded: false, tookMs: 6_000 },
+  { stopsAtMs: 9_000, endsAtMs: 5_000, hasEnded: true, tookMs: 5_000 },
+])('the grace period begins with the interrupt: %j', async ({ stopsAtMs, endsAtMs, hasEnded, tookMs }) => {
+  const [clock, stop] = [new VirtualClock(), new AbortController()];
+  const began = clock.now();
+  void clock.sleep(stopsAtMs).then(() => stop.abort());
+  expect(await endsWithinGrace({ clock, signal: stop.signal }, 1_000, clock.sleep(endsAtMs))).toBe(hasEnded);
+  expect(clock.now() - began).toBe(tookMs);
 });

@@ -254,8 +254,23 @@ test('a follower exits with 3 if objects were deleted after its last check, and 
   for (const key of objects) await spoiler.spoil(key, 'remove');
   expect(await follower.stop()).toBe(3);
   expect(await follower.until('alarm')).toMatchObject({ kind: 'backupDamaged' });
+  expect(unfolded(follower.stderr)).toMatch(/Run `vlog-dr backups verify .*, and then `vlog-dr backup /);
 
   await sandbox.must(3, 'backups', 'verify');
   await sandbox.must(0, 'backup');
   await sandbox.must(0, 'backups', 'test-restore');
+});
+
+test('a follower that is stopped just after it has replaced an object exits with 0', async () => {
+  const { sandbox } = await start();
+  await sandbox.must(0, 'reconfigure', '1', '--apply', '--yes');
+  await sandbox.must(0, 'backup');
+  const spoiler = new Spoiler(`${sandbox.dir}.repo`, 1);
+  await spoiler.spoil((await spoiler.list(/\.entries$/))[0], 'remove');
+  const follower = new FollowerProcess(sandbox.file('vlog-dr.yaml'), RARE_CHECKS);
+  onTestFinished(() => follower.kill());
+  await follower.until('alarm', ({ kind }) => kind === 'backupDamaged');
+  await expect.poll(() => follower.stderr, { timeout: 60_000 }).toContain('uploaded again');
+  expect(await follower.stop()).toBe(0);
+  await sandbox.must(0, 'backups', 'verify');
 });

@@ -45,12 +45,9 @@ const SOON_MS = 5_000;
 /** How soon a pause notices the end of an outage. */
 const WAKE_MS = 1_000;
 const FAILURES_TO_ALARM = 3;
-const ADVICE = {
-  running:
-    'The follower is replacing the objects that the cluster can still supply. If this alarm does not ' +
-    "clear, run `vlog-dr assess`. `vlog-dr doctor` checks the bucket's lifecycle rules.",
-  stopped: 'Run `vlog-dr backups verify`, and then `vlog-dr backup`.',
-} as const;
+const REPAIR_ADVICE =
+  'The follower replaces what it can. If this alarm does not clear, run `vlog-dr assess`. ' +
+  "`vlog-dr doctor` checks the bucket's lifecycle rules.";
 
 /**
  * Checks at intervals that the objects of the backups exist and are intact, and has the lost ones replaced.
@@ -144,7 +141,7 @@ export class RepositoryChecker {
     if (cluster === undefined) return;
     try {
       await this.#damage.load(cluster);
-      this.#report(await this.#confirm(inspector, await inspector.inspect()), ADVICE.stopped);
+      this.#report(await this.#confirm(inspector, await inspector.inspect()), '');
     } catch (error) {
       if (!isFailure(error)) throw error;
       this.#deps.alarms.raise('verifyFailing', null, describeFailure(error));
@@ -190,7 +187,7 @@ export class RepositoryChecker {
     return { ...second, newest: second.newest.filter(isConfirmed), older: second.older.filter(isConfirmed) };
   }
 
-  #report(found: Inspection, advice: string = ADVICE.running): void {
+  #report(found: Inspection, advice: string = REPAIR_ADVICE): void {
     const { alarms } = this.#deps;
     const { repository } = this.#deps.counted;
     // An inspector sees a damaged object as missing.
@@ -207,7 +204,7 @@ export class RepositoryChecker {
     else {
       const problem = describeFirst([...newest.values()]);
       const message = `The newest backup in ${repository.url} is incomplete: ${problem} ${advice}`;
-      alarms.raise('backupDamaged', null, message);
+      alarms.raise('backupDamaged', null, message.trim());
     }
     const older = added.filter(({ key }) => !newest.has(key));
     if (older.length === 0) return;
