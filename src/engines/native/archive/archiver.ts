@@ -191,8 +191,12 @@ export class Archiver {
     this.writer.requestCompaction();
     for (const logId of logIds) {
       const log = this.#started?.watch.logs.get(logId);
-      if (log !== undefined) log.layout = undefined;
+      if (log !== undefined) this.#catchUps.request(log);
     }
+  }
+
+  awaitCatchUps(): Promise<void> {
+    return this.#catchUps.awaitRunning();
   }
 
   /** Moves the batched entries into data objects. If that fails or never happens, another follower does it. */

@@ -2,13 +2,14 @@ import { asFailure, type Failure } from '../../../core/errors.ts';
 import { Semaphore } from '../../../system/concurrency.ts';
 import { waitAtMost } from '../../../system/hedge.ts';
 import type { Clock } from '../../../system/ports.ts';
-import { backOffMs } from '../../../system/retry.ts';
+import { backOffMs, pollUntil } from '../../../system/retry.ts';
 import type { ArchivedLog } from './archivedLog.ts';
 
 /** The backups share the connections with the rounds, which must not wait behind them. */
 const LOGS_AT_A_TIME = 4;
 /** A new log is ready within this time, so it does not cost a moment. */
 const WAIT_MS = 250;
+const SHORT_BACKUP = { forMs: 5_000, everyMs: 20 } as const;
 const RETRY = { firstMs: 2_000, mostMs: 30_000 } as const;
 
 /**
@@ -53,8 +54,20 @@ export class CatchUps {
     if (started.length > 0) await waitAtMost(this.#clock, WAIT_MS, Promise.all(started));
   }
 
+  /** Waits for the running backups, unless they have a long backlog. No moment is complete while one runs. */
+  async awaitRunning(): Promise<void> {
+    const isIdle = (running: number): boolean => running === 0;
+    await pollUntil(this.#clock, SHORT_BACKUP, () => this.#running.size, isIdle);
+  }
+
   /** A log whose missing entries were trimmed is not stuck, and a backup would only keep it out of the moments. */
   noteTrim(log: ArchivedLog): void {
+    this.#stuck.delete(log);
+  }
+
+  /** Makes the next round back up the log again, without the pause that follows an unsuccessful backup. */
+  request(log: ArchivedLog): void {
+    log.layout = undefined;
     this.#stuck.delete(log);
   }
 

@@ -109,6 +109,7 @@ export class EntryFollower {
       left > 0 && this.#hasEndedBehind && this.#failingSince === undefined;
       left -= 1
     ) {
+      if (last !== undefined) await this.archiver.awaitCatchUps();
       last = await this.#runRound({ isLast: true });
       this.#hasEndedBehind = (last?.momentAt ?? -Infinity) < stoppedAt;
     }
