@@ -69,7 +69,7 @@ const OF_FOLLOWER: Readonly<Record<AlarmKind, string>> = {
     'An object that only older backups need is missing or damaged. ' +
     'It is reported once, and replaced if possible. Run `vlog-dr backups verify`.',
   verifyFailing:
-    'Three consecutive checks of the repository failed, or the one at the stop, so it is unknown whether the backups can be restored. The follower keeps trying.',
+    'Three consecutive checks of the repository failed, or the last check of a stopping follower did. It is unknown whether the backups can be restored. A running follower keeps trying.',
   testRestoreFailing:
     'The last [test restore](../checks.md#scheduled-test-restores) failed. The follower repeats it within an hour.',
   lockFailing:
